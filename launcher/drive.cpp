@@ -25,6 +25,7 @@
 #include "process/output_sink.hpp"
 #include "process/rank_log.hpp"
 #include "rendezvous/async_run_store.hpp"
+#include "rendezvous/peer_link.hpp"
 #include "supervise/witness.hpp"
 
 namespace concerto {
@@ -74,6 +75,7 @@ class Loop {
       : options_(options),
         services_(services),
         run_(*services.run_link()),
+        peers_(*services.peer_link()),
         guard_(guard.get()),
         signals_(signal_descriptor()),
         supervisor_(options.supervisor),
@@ -211,10 +213,10 @@ class Loop {
     if (const auto log = logs_.find(effect.rank); log != logs_.end()) log->second.file.write_line(formatted(effect));
   }
   void perform(const Notice& effect) { say(effect.text, effect.level); }
-  void perform(const PublishFailure& effect) { services_.publish_failure(effect.failure); }
-  void perform(const PublishStopping& effect) { services_.publish_stopping(effect.signal); }
-  void perform(const PublishEnded& /*effect*/) { services_.publish_ended(); }
-  void perform(const PublishLeft& /*effect*/) { services_.publish_left(); }
+  void perform(const PublishFailure& effect) { peers_.publish_failure(effect.failure); }
+  void perform(const PublishStopping& effect) { peers_.publish_stopping(effect.signal); }
+  void perform(const PublishEnded& /*effect*/) { peers_.publish_ended(); }
+  void perform(const PublishLeft& /*effect*/) { peers_.publish_left(); }
   void perform(const Finish& effect) { finish_ = effect; }
   void perform(const ReadRun& effect) { run_.read(effect); }
   void perform(const CreateKey& effect) { run_.create(effect); }
@@ -281,9 +283,7 @@ class Loop {
         recovery_.abandoned("the process that guards the launcher is gone", now());
       });
     }
-    if (services_.wake_descriptor() >= 0) {
-      waits.add(services_.wake_descriptor(), POLLIN, [this] { take_peer_events(); });
-    }
+    waits.add(peers_.wake_descriptor(), POLLIN, [this] { take_peer_events(); });
     for (auto& [rank, process] : processes_) {
       for (const OutputStream which : {OutputStream::kOut, OutputStream::kErr}) {
         Stream& stream = process.streams[static_cast<std::size_t>(which)];
@@ -510,6 +510,7 @@ class Loop {
   const DriveOptions& options_;
   JobServices& services_;
   AsyncRunStore& run_;
+  PeerLink& peers_;
   int guard_;
   Descriptor signals_;
   Supervisor supervisor_;
@@ -533,7 +534,7 @@ class Loop {
 }  // namespace
 
 int drive(const DriveOptions& options, JobServices& services, const Descriptor& guard) {
-  CONCERTO_CHECK(services.run_link() != nullptr, "a job has a store");
+  CONCERTO_CHECK(services.run_link() != nullptr && services.peer_link() != nullptr, "a job has a store");
   return Loop(options, services, guard).run();
 }
 

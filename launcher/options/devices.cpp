@@ -7,6 +7,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/codec/split.hpp"
 #include "options/variables.hpp"
 
 namespace concerto {
@@ -14,19 +15,9 @@ namespace {
 
 constexpr const char* kVisible = "CUDA_VISIBLE_DEVICES";
 
-std::vector<std::string> split(std::string_view text) {
-  std::vector<std::string> names;
-  for (;;) {
-    const std::size_t comma = text.find(',');
-    names.emplace_back(text.substr(0, comma));
-    if (comma == std::string_view::npos) return names;
-    text.remove_prefix(comma + 1);
-  }
-}
-
 std::vector<std::string> wanted_list(const std::string& wanted, std::uint32_t local_size) {
-  std::vector<std::string> names = split(wanted);
-  std::vector<std::string> sorted = names;
+  std::vector<std::string_view> sorted = split_at(wanted, ',');
+  std::vector<std::string> names(sorted.begin(), sorted.end());
   std::ranges::sort(sorted);
   if (sorted.front().empty() || std::ranges::adjacent_find(sorted) != sorted.end()) {
     throw Error(ErrorCode::kBadInput, fmt::format("must be a list of distinct devices, not '{}'", wanted), "--devices");
@@ -44,9 +35,9 @@ std::vector<std::string> wanted_list(const std::string& wanted, std::uint32_t lo
 std::vector<std::string> visible_list(const EnvironmentVariables& variables, std::uint32_t installed) {
   std::vector<std::string> names;
   if (const auto found = variables.find(kVisible); found != variables.end()) {
-    for (const std::string& name : split(found->second)) {
+    for (const std::string_view name : split_at(found->second, ',')) {
       if (name.empty() || name.starts_with('-')) break;
-      names.push_back(name);
+      names.emplace_back(name);
     }
     return names;
   }

@@ -8,6 +8,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/codec/split.hpp"
 #include "options/variables.hpp"
 
 namespace concerto {
@@ -46,9 +47,7 @@ std::vector<std::string_view> split_names(std::string_view text, const std::stri
 /// "1-3,07" -> 1 2 3 07
 std::vector<std::string> expand_numbers(std::string_view text, const std::string& where) {
   std::vector<std::string> numbers;
-  for (;;) {
-    const std::size_t comma = text.find(',');
-    const std::string_view part = text.substr(0, comma);
+  for (const std::string_view part : split_at(text, ',')) {
     const std::size_t dash = part.find('-');
     const std::string_view low_text = part.substr(0, dash);
     const std::string_view high_text = dash == std::string_view::npos ? low_text : part.substr(dash + 1);
@@ -61,9 +60,8 @@ std::vector<std::string> expand_numbers(std::string_view text, const std::string
     for (std::uint64_t number = *low; number <= *high; ++number) {
       numbers.push_back(fmt::format("{:0{}}", number, low_text.size()));
     }
-    if (comma == std::string_view::npos) return numbers;
-    text.remove_prefix(comma + 1);
   }
+  return numbers;
 }
 
 /// One name with its brackets, whose expansions multiply.

@@ -1,11 +1,11 @@
 // Reading variables.
 #include "options/variables.hpp"
 
-#include <charconv>
-
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
+
+#include "base/codec/decimal.hpp"
 
 namespace concerto {
 
@@ -16,10 +16,7 @@ std::optional<std::string> text_of(const EnvironmentVariables& variables, std::s
 }
 
 std::optional<std::uint32_t> whole_number(std::string_view text) noexcept {
-  std::uint32_t number = 0;
-  const auto [stop, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc{} || stop != text.data() + text.size()) return std::nullopt;
-  return number;
+  return parse_exactly<std::uint32_t>(text);
 }
 
 std::optional<std::uint32_t> number_of(const EnvironmentVariables& variables, std::string_view name,

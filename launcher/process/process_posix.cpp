@@ -21,6 +21,7 @@
 
 #include "base/check.hpp"
 #include "base/codec/decimal.hpp"
+#include "base/codec/split.hpp"
 
 namespace concerto {
 namespace {
@@ -173,14 +174,9 @@ Result<std::string> find_program(const std::string& name, const std::string& sea
     }
     return Failure{FailureKind::kRefused, fmt::format("{}: not an executable file", name)};
   }
-  std::string_view rest = search_path;
-  while (!name.empty()) {
-    const std::size_t colon = rest.find(':');
-    const std::string_view folder = rest.substr(0, colon);
+  for (const std::string_view folder : split_at(search_path, ':')) {
     std::string path = fmt::format("{}/{}", folder.empty() ? "." : folder, name);
     if (is_runnable_file(path)) return path;
-    if (colon == std::string_view::npos) break;
-    rest.remove_prefix(colon + 1);
   }
   return Failure{FailureKind::kRefused, fmt::format("{}: no such program in PATH", name)};
 }

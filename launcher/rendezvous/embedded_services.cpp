@@ -237,7 +237,7 @@ class FirstServices final : public EmbeddedServices {
     signer_.reset();
     keeper_.stop();
     set_linked(false);
-    publish_left();
+    if (peers_) peers_->publish_left();
     leave();
   }
 

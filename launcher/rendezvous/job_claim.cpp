@@ -14,6 +14,7 @@
 
 #include "base/system/machine_name.hpp"
 #include "comm/tls/join.hpp"
+#include "http/periodic_task.hpp"
 #include "rendezvous/peer_link.hpp"
 
 namespace concerto {
@@ -61,7 +62,6 @@ JobClaim::JobClaim(Store& store, const Assignment& assignment, const ClaimLimits
   if (assignment.nodes == 1) return;
   retry_store_call("announcing the job", limits_.store_silence, limits_.pause,
                    [this] { return store_.put(kOpen, shape_, lease_); });
-  const std::lock_guard lock(mutex_);
   is_announcing_ = true;
 }
 
@@ -164,26 +164,10 @@ Result<std::size_t> JobClaim::erase_all() {
   return entries.size();
 }
 
-void JobClaim::stop_announcing() {
-  const std::lock_guard lock(mutex_);
-  is_announcing_ = false;
-}
-
-bool JobClaim::is_announcing() {
-  const std::lock_guard lock(mutex_);
-  return is_announcing_;
-}
-
 void JobClaim::keep(const std::stop_token& stop) {
-  for (;;) {
-    const auto pause = std::min(limits_.announce_every, limits_.time_to_live / 3);
-    {
-      std::unique_lock lock(mutex_);
-      changed_.wait_for(lock, stop, pause, [] { return false; });
-    }
-    if (stop.stop_requested()) return;
+  while (serve::sleep_unless_stopped(std::min(limits_.announce_every, limits_.time_to_live / 3), stop)) {
     // Ranks and launchers notice for themselves that the store is gone.
-    if (hold() && has_name_ && is_announcing()) (void)store_.put(kOpen, shape_, lease_);
+    if (hold() && has_name_ && is_announcing_) (void)store_.put(kOpen, shape_, lease_);
   }
 }
 

@@ -6,8 +6,6 @@
 
 #include <atomic>
 #include <chrono>
-#include <condition_variable>
-#include <mutex>
 #include <string>
 #include <thread>
 
@@ -40,7 +38,7 @@ class JobClaim {
   JobClaim(const JobClaim&) = delete;
   JobClaim& operator=(const JobClaim&) = delete;
   /// All launchers have come: from now on the name is only kept.
-  void stop_announcing();
+  void stop_announcing() noexcept { is_announcing_ = false; }
   /// The job goes on without this launcher: the destructor erases nothing.
   void bequeath() noexcept { is_bequeathed_ = true; }
 
@@ -50,7 +48,6 @@ class JobClaim {
   [[nodiscard]] Result<Revision> revision_to_replace();
   [[nodiscard]] Result<std::size_t> erase_all();
   void keep(const std::stop_token& stop);
-  [[nodiscard]] bool is_announcing();
 
   Store& store_;
   ClaimLimits limits_;
@@ -60,9 +57,7 @@ class JobClaim {
   bool is_bequeathed_ = false;
   std::atomic<LeaseId> lease_ = 0;
   bool has_name_ = false;  ///< the keeper's, once it runs
-  std::mutex mutex_;
-  std::condition_variable_any changed_;
-  bool is_announcing_ = false;
+  std::atomic<bool> is_announcing_ = false;
   std::jthread keeper_;
 };
 

@@ -16,6 +16,7 @@
 namespace concerto {
 
 class AsyncRunStore;
+class PeerLink;
 class Store;
 
 /// A launcher's place in its job.
@@ -87,19 +88,14 @@ class JobServices {
   [[nodiscard]] virtual AsyncRunStore* run_link() { return nullptr; }
   /// Likewise.
   [[nodiscard]] virtual Store* store_client() { return nullptr; }
+  /// Likewise.
+  [[nodiscard]] virtual PeerLink* peer_link() { return nullptr; }
   /// From now on this launcher keeps what launcher 0 has kept, and clears it away in the end. Never waits.
   virtual void inherit_job() {}
   /// The job goes on: nothing is cleared away when this launcher ends.
   virtual void bequeath_job() {}
 
-  // Publishing never waits; what cannot be published is lost, and others see this launcher's lease end.
-  virtual void publish_failure(const JobFailure& failure) = 0;
-  virtual void publish_stopping(int signal) = 0;
-  virtual void publish_ended() = 0;
-  virtual void publish_left() = 0;
-
-  /// Readable when take_events() has something; -1: never.
-  [[nodiscard]] virtual int wake_descriptor() const noexcept = 0;
+  /// The events of peer_link(), which the services also act on.
   [[nodiscard]] virtual std::vector<PeerEvent> take_events() = 0;
 };
 

@@ -28,28 +28,7 @@ RankGrant StoreServices::admit(Rank rank) {
   return {kFirstLife, credentials_of(rank, kFirstLife)};
 }
 
-void StoreServices::publish_failure(const JobFailure& failure) {
-  if (peers_) peers_->publish_failure(failure);
-}
-
-void StoreServices::publish_stopping(int signal) {
-  if (peers_) peers_->publish_stopping(signal);
-}
-
-void StoreServices::publish_ended() {
-  if (peers_) peers_->publish_ended();
-}
-
-void StoreServices::publish_left() {
-  if (peers_) peers_->publish_left();
-}
-
-int StoreServices::wake_descriptor() const noexcept {
-  return peers_ ? peers_->wake_descriptor() : -1;
-}
-
 std::vector<PeerEvent> StoreServices::take_events() {
-  if (!peers_) return {};
   std::vector<PeerEvent> events = peers_->take_events();
   if (peers_->have_all_joined()) stop_inviting();
   for (const PeerEvent& event : events) overhear(event);

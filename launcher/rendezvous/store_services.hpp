@@ -22,11 +22,7 @@ class StoreServices : public JobServices {
   [[nodiscard]] JobSeat seat() const final { return seat_; }
   [[nodiscard]] AsyncRunStore* run_link() final { return run_.get(); }
   [[nodiscard]] Store* store_client() final { return client_.get(); }
-  void publish_failure(const JobFailure& failure) final;
-  void publish_stopping(int signal) final;
-  void publish_ended() final;
-  void publish_left() final;
-  [[nodiscard]] int wake_descriptor() const noexcept final;
+  [[nodiscard]] PeerLink* peer_link() final { return peers_.get(); }
   [[nodiscard]] std::vector<PeerEvent> take_events() final;
 
  protected:

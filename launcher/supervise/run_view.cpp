@@ -7,6 +7,7 @@
 
 #include <fmt/format.h>
 
+#include "base/codec/split.hpp"
 #include "comm/run_keys.hpp"
 #include "options/variables.hpp"
 
@@ -39,12 +40,10 @@ std::optional<LedgerRecord> parse_record(const std::string& text) {
 std::vector<std::uint32_t> numbers_in_key(std::string_view key, std::string_view prefix) {
   if (!key.starts_with(prefix)) return {};
   std::vector<std::uint32_t> numbers;
-  for (std::size_t begin = prefix.size(); begin <= key.size();) {
-    const std::size_t end = std::min(key.find('/', begin), key.size());
-    const auto number = whole_number(key.substr(begin, end - begin));
+  for (const std::string_view part : split_at(key.substr(prefix.size()), '/')) {
+    const auto number = whole_number(part);
     if (!number) return {};
     numbers.push_back(*number);
-    begin = end + 1;
   }
   return numbers;
 }

@@ -6,6 +6,8 @@
 #include <sstream>
 #include <system_error>
 
+#include "base/codec/split.hpp"
+
 namespace concerto {
 namespace {
 
@@ -25,12 +27,9 @@ std::vector<fs::path> entries_named(const fs::path& folder, const std::string& p
 /// Where the libraries of each python3 on the PATH are: beside its folder.
 std::vector<fs::path> pythons_on(const std::string& path) {
   std::vector<fs::path> roots;
-  for (std::size_t begin = 0; begin < path.size();) {
-    const std::size_t end = std::min(path.find(':', begin), path.size());
-    const fs::path folder = path.substr(begin, end - begin);
+  for (const fs::path folder : split_at(path, ':')) {
     std::error_code error;
     if (folder.is_absolute() && fs::exists(folder / "python3", error)) roots.push_back(folder.parent_path() / "lib");
-    begin = end + 1;
   }
   return roots;
 }

@@ -32,14 +32,6 @@ FrameHeader encode_header(std::uint16_t type, std::uint32_t epoch, std::span<con
   return header;
 }
 
-std::vector<std::byte> encode_frame(const Message& message) {
-  const FrameHeader header = encode_header(message.type, message.epoch, message.payload, {});
-  std::vector<std::byte> frame(header.size() + message.payload.size());
-  std::ranges::copy(header, frame.begin());
-  std::ranges::copy(message.payload, frame.begin() + kFrameHeaderBytes);
-  return frame;
-}
-
 Result<void> FrameParser::begin_payload() {
   const auto corrupt = [](std::string what) { return Failure{FailureKind::kCorrupt, std::move(what)}; };
   std::uint32_t magic = 0;

@@ -26,16 +26,13 @@ using FrameHeader = std::array<std::byte, kFrameHeaderBytes>;
 [[nodiscard]] FrameHeader encode_header(std::uint16_t type, std::uint32_t epoch, std::span<const std::byte> head,
                                         std::span<const std::byte> body);
 
-/// A whole frame. The payload is at most kMaxPayload bytes.
-[[nodiscard]] std::vector<std::byte> encode_frame(const Message& message);
-
 /// Takes bytes in any pieces.
 class FrameParser {
  public:
   /// A frame that announces more than `most` bytes of payload is refused.
   explicit FrameParser(std::size_t most = kMaxPayload) : most_(most) {}
   /// Calls `on_message` for each message that is complete with these bytes, in order. kCorrupt for bytes that no
-  /// encode_frame wrote, saying what is wrong with them: nothing more can be read from the stream then. No memory is
+  /// sender wrote, saying what is wrong with them: nothing more can be read from the stream then. No memory is
   /// taken for a payload before its header has been checked.
   [[nodiscard]] Result<void> feed(std::span<const std::byte> bytes, const std::function<void(Message)>& on_message);
 

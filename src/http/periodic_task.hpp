@@ -11,7 +11,7 @@
 namespace concerto::serve {
 
 /// Waits for `time`, and returns false if a stop is requested first.
-inline bool sleep_unless_stopped(std::chrono::milliseconds time, const std::stop_token& stop) {
+inline bool sleep_unless_stopped(std::chrono::nanoseconds time, const std::stop_token& stop) {
   std::mutex mutex;
   std::unique_lock lock(mutex);
   return !std::condition_variable_any().wait_for(lock, stop, time, [&] { return stop.stop_requested(); });

@@ -24,6 +24,7 @@ foreach(harness ${harnesses})
 endforeach()
 
 target_include_directories(prepared_fuzz PRIVATE ${PROJECT_SOURCE_DIR}/tests)
+target_include_directories(framing_fuzz PRIVATE ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(store_wire_fuzz PRIVATE concerto_comm_embedded concerto_comm concerto_base)
 target_link_libraries(etcd_gateway_fuzz PRIVATE concerto_comm_etcd concerto_base)
 target_link_libraries(join_fuzz PRIVATE concerto_comm_tls concerto_comm concerto_base)

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "comm/framing.hpp"
+#include "support/frames.hpp"
 
 namespace {
 

@@ -19,6 +19,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/codec/split.hpp"
 #include "base/system/descriptor.hpp"
 
 namespace concerto::bench {
@@ -109,12 +110,9 @@ fs::path find_launcher() {
   fs::path beside = own_program().parent_path() / kName;
   if (is_program(beside)) return beside;
   const char* const given = std::getenv("PATH");
-  const std::string path = given == nullptr ? "" : given;
-  for (std::size_t begin = 0; begin < path.size();) {
-    const std::size_t end = std::min(path.find(':', begin), path.size());
-    fs::path candidate = fs::path(path.substr(begin, end - begin)) / kName;
+  for (const fs::path folder : split_at(given == nullptr ? "" : given, ':')) {
+    fs::path candidate = folder / kName;
     if (candidate.is_absolute() && is_program(candidate)) return candidate;
-    begin = end + 1;
   }
   throw Error(
       ErrorCode::kBadInput,

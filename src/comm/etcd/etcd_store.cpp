@@ -31,9 +31,7 @@ std::string checked_prefix(const std::string& job) {
 class EtcdStore final : public Store {
  public:
   explicit EtcdStore(const EtcdConfig& config)
-      : cluster_(std::make_shared<Cluster>(config)),
-
-        keys_(checked_prefix(config.job) + "keys/") {}
+      : cluster_(std::make_shared<Cluster>(config)), keys_(checked_prefix(config.job) + "keys/") {}
   ~EtcdStore() override { cluster_->close(); }
   EtcdStore(const EtcdStore&) = delete;
   EtcdStore& operator=(const EtcdStore&) = delete;
@@ -43,23 +41,17 @@ class EtcdStore final : public Store {
 
   [[nodiscard]] Result<Revision> put(std::string_view key, std::string_view value, LeaseId lease) override {
     if (auto refusal = refused_entry(key, value)) return *refusal;
-    const auto what = fmt::format("put '{}'", key);
-    const auto body = call("/v3/kv/put", put_body(full(key), value, lease), Repeat::kNever, what);
-    if (!body) return body.failure();
-    const auto revision = parse_revision(body.value());
-    if (!revision) return not_an_answer(what);
-    return *revision;
+    return ask(parse_revision, "/v3/kv/put", put_body(full(key), value, lease), Repeat::kNever,
+               fmt::format("put '{}'", key));
   }
 
   [[nodiscard]] Result<std::optional<StoreEntry>> get(std::string_view key) override {
     if (auto refusal = refused_key(key)) return *refusal;
-    const auto what = fmt::format("get '{}'", key);
-    const auto body = call("/v3/kv/range", range_body({full(key), {}}), Repeat::kSafe, what);
-    if (!body) return body.failure();
-    auto answer = parse_range(body.value());
-    if (!answer) return not_an_answer(what);
-    if (answer->entries.empty()) return std::optional<StoreEntry>{};
-    return std::optional(shown(std::move(answer->entries.front())));
+    auto answer =
+        ask(parse_range, "/v3/kv/range", range_body({full(key), {}}), Repeat::kSafe, fmt::format("get '{}'", key));
+    if (!answer) return answer.failure();
+    if (answer.value().entries.empty()) return std::optional<StoreEntry>{};
+    return std::optional(shown(std::move(answer.value().entries.front())));
   }
 
   [[nodiscard]] Result<Listing> list(std::string_view prefix) override {
@@ -93,12 +85,10 @@ class EtcdStore final : public Store {
 
   [[nodiscard]] Result<bool> erase(std::string_view key) override {
     if (auto refusal = refused_key(key)) return *refusal;
-    const auto what = fmt::format("erase '{}'", key);
-    const auto body = call("/v3/kv/deleterange", erase_body(full(key)), Repeat::kNever, what);
-    if (!body) return body.failure();
-    const auto erased = parse_erased(body.value());
-    if (!erased) return not_an_answer(what);
-    return *erased > 0;
+    const auto erased =
+        ask(parse_erased, "/v3/kv/deleterange", erase_body(full(key)), Repeat::kNever, fmt::format("erase '{}'", key));
+    if (!erased) return erased.failure();
+    return erased.value() > 0;
   }
 
   [[nodiscard]] Result<LeaseId> grant_lease(std::chrono::milliseconds time_to_live) override {
@@ -151,6 +141,15 @@ class EtcdStore final : public Store {
   Result<std::string> call(std::string_view path, const std::string& body, Repeat repeat, const std::string& what,
                            bool* was_repeated = nullptr) {
     return cluster_->call(path, body, StoreDeadline(cluster_->call_limit()), repeat, what, was_repeated);
+  }
+
+  template <class Answer>
+  Result<Answer> ask(std::optional<Answer> (*parse)(std::string_view), std::string_view path, const std::string& body,
+                     Repeat repeat, const std::string& what) {
+    const auto text = call(path, body, repeat, what);
+    if (!text) return text.failure();
+    if (auto answer = parse(text.value())) return std::move(*answer);
+    return not_an_answer(what);
   }
 
   std::shared_ptr<Cluster> cluster_;

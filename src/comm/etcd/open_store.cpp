@@ -7,6 +7,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/codec/split.hpp"
 #include "comm/etcd/cluster.hpp"
 #include "comm/stores.hpp"
 
@@ -16,13 +17,8 @@ namespace {
 std::vector<std::string> hosts_and_ports(std::string_view address) {
   constexpr std::string_view kScheme = "etcd://";
   if (address.starts_with(kScheme)) address.remove_prefix(kScheme.size());
-  std::vector<std::string> parts;
-  for (;;) {
-    const std::size_t comma = address.find(',');
-    parts.emplace_back(address.substr(0, comma));
-    if (comma == std::string_view::npos) return parts;
-    address.remove_prefix(comma + 1);
-  }
+  const std::vector<std::string_view> parts = split_at(address, ',');
+  return {parts.begin(), parts.end()};
 }
 
 bool says(const Failure& failure, std::string_view words) {

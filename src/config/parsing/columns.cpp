@@ -8,6 +8,8 @@
 #include "concerto/base/error.hpp"
 #include "concerto/config/config.hpp"
 
+#include "base/codec/split.hpp"
+
 namespace concerto {
 
 ColumnsConfig parse_columns(const std::string& text, const std::string& option) {
@@ -18,9 +20,7 @@ ColumnsConfig parse_columns(const std::string& text, const std::string& option) 
        {"time", &ColumnsConfig::time},
        {"event", &ColumnsConfig::event}}};
   ColumnsConfig columns;
-  for (std::size_t begin = 0; begin <= text.size();) {
-    const std::size_t end = std::min(text.find(',', begin), text.size());
-    const std::string_view one = std::string_view(text).substr(begin, end - begin);
+  for (const std::string_view one : split_at(text, ',')) {
     const std::size_t equals = std::min(one.find('='), one.size());
     const auto* const known = std::ranges::find(kColumns, one.substr(0, equals),
                                                 &std::pair<std::string_view, std::string ColumnsConfig::*>::first);
@@ -35,7 +35,6 @@ ColumnsConfig parse_columns(const std::string& text, const std::string& option) 
                   fmt::format("{} {}", option, text));
     }
     columns.*known->second = std::string(one.substr(equals + 1));
-    begin = end + 1;
   }
   return columns;
 }

@@ -1,6 +1,5 @@
 // Builds a `Config` from a TOML file and command-line overrides.
 #include <algorithm>
-#include <charconv>
 #include <filesystem>
 #include <string>
 #include <string_view>
@@ -14,6 +13,8 @@
 #include "concerto/base/file.hpp"
 #include "concerto/config/config.hpp"
 
+#include "base/codec/decimal.hpp"
+#include "base/codec/split.hpp"
 #include "config/config_builder.hpp"
 #include "config/toml/document.hpp"
 #include "config/toml/run_settings.hpp"
@@ -52,14 +53,10 @@ void add_override(const std::string& text, config::ConfigBuilder& given) {
 /// Parses a flag's value as `true`, an integer or a real number, and otherwise keeps it as a string. Unlike TOML, it
 /// accepts numbers such as ".1" or "04".
 Json parse_flag_value(const std::string& text) {
-  const auto parses = [&text](auto& number) {
-    const auto [end, error] =
-        std::from_chars(text.data() + (text.starts_with('+') ? 1 : 0), text.data() + text.size(), number);
-    return error == std::errc{} && end == text.data() + text.size();
-  };
+  const std::string_view digits = std::string_view(text).substr(text.starts_with('+') ? 1 : 0);
   if (text == "true") return true;
-  if (std::int64_t integer = 0; parses(integer)) return integer;
-  if (double real = 0.0; parses(real)) return real;
+  if (const auto integer = parse_exactly<std::int64_t>(digits)) return *integer;
+  if (const auto real = parse_exactly<double>(digits)) return *real;
   return text;
 }
 
@@ -89,12 +86,7 @@ bool is_line_of_configuration(std::string_view line) {
 }
 
 bool has_line_of_configuration(std::string_view text) {
-  for (std::size_t begin = 0; begin < text.size();) {
-    const std::size_t end = std::min(text.find('\n', begin), text.size());
-    if (is_line_of_configuration(text.substr(begin, end - begin))) return true;
-    begin = end + 1;
-  }
-  return false;
+  return std::ranges::any_of(split_at(text, '\n'), is_line_of_configuration);
 }
 
 }  // namespace

@@ -13,6 +13,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 
+#include "base/codec/split.hpp"
 #include "io/storage/pipes.hpp"
 
 namespace concerto::config {
@@ -134,11 +135,7 @@ std::optional<toml::table> parse_value(std::string_view value) {
 
 Json comma_list(std::string_view text) {
   Json list;
-  for (std::size_t begin = 0; begin <= text.size();) {
-    const std::size_t end = std::min(text.find(',', begin), text.size());
-    list.push_back(trimmed(text.substr(begin, end - begin)));
-    begin = end + 1;
-  }
+  for (const std::string_view element : split_at(text, ',')) list.push_back(trimmed(element));
   return list;
 }
 

@@ -3,20 +3,20 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <cmath>
 #include <cstddef>
 #include <cstdint>
 #include <limits>
 #include <map>
 #include <optional>
+#include <ranges>
 #include <string_view>
-#include <system_error>
 #include <utility>
 #include <vector>
 
 #include <fmt/format.h>
 
+#include "base/codec/decimal.hpp"
 #include "data/features/cells.hpp"
 #include "table/text/ambiguous_date.hpp"
 #include "table/text/ids.hpp"
@@ -63,11 +63,8 @@ constexpr auto kUnitDefinitions = std::to_array<UnitDefinition>({{"mg", "g", 1e-
                                                                  {"tb", "gb", 1e3}});
 
 std::optional<double> parse_plain_amount(std::string_view text) {
-  double value = 0.0;
-  const auto [end, status] = std::from_chars(text.begin(), text.end(), value);
-  const bool is_valid =
-      status == std::errc{} && end == text.end() && std::abs(value) <= std::numeric_limits<float>::max();
-  return is_valid ? std::optional(value) : std::nullopt;
+  const std::optional<double> value = parse_exactly<double>(text);
+  return value && std::abs(*value) <= std::numeric_limits<float>::max() ? value : std::nullopt;
 }
 
 /// Parses a number that may have thousands separators. Each group after the first has three digits. The Indian style,
@@ -119,6 +116,18 @@ bool is_currency(std::string_view unit) {
              unit,
              "usd eur gbp chf jpy cny rmb inr cad aud nzd sek nok dkk isk pln czk huf ron rub uah try brl mxn ars clp "
              "cop zar ngn kes egp aed sar ils pkr krw hkd twd sgd myr thb idr php vnd kr fr rs rp rm z\u0142 k\u010d");
+}
+
+/// Returns whether two currencies may be the same, as "$" and "usd" are, or "$" and "from$".
+bool may_be_same_currency(std::string_view one, std::string_view other) {
+  constexpr auto kSpellings = std::to_array<std::string_view>(
+      {"$ us$ usd", "$ cad", "$ aud", "r$ brl", "\u20ac eur", "\u00a3 gbp", "\u00a5 jpy", "\u00a5 cny rmb",
+       "\u20b9 rs inr", "kr sek", "kr nok", "kr dkk", "fr chf", "z\u0142 pln"});
+  if (one.size() < other.size()) std::swap(one, other);
+  return one == other || (one.size() > 3 && one.find(other) != std::string_view::npos) ||
+         std::ranges::any_of(kSpellings, [&](std::string_view names) {
+           return is_in_word_list(one, names) && is_in_word_list(other, names);
+         });
 }
 
 std::string normalize_unit(std::string_view text) {
@@ -211,6 +220,11 @@ bool holds_dates(const Vocabulary& texts) {
   return written > 0 ? written + numeric > others : numeric > 0 && others + years == 0;
 }
 
+/// Returns whether the cells that speak for one reading outnumber those for the other so far that the rest are slips.
+bool is_clear_majority(std::size_t one, std::size_t other) {
+  return std::max(one, other) > 10 * std::min(one, other);
+}
+
 void read_column_dates(FeatureColumn& column, DetectedNumberStyle& reading) {
   std::vector<data::DateReadings> dates;
   std::size_t day_first = 0;
@@ -229,15 +243,11 @@ void read_column_dates(FeatureColumn& column, DetectedNumberStyle& reading) {
   }
   NumberStyle& style = reading.style;
   if (day_first != month_first) style.is_day_first = day_first > month_first;
-  if (day_first + month_first > 0) style.is_order_known = day_first == 0 || month_first == 0;
-  if (!ambiguous.empty() && !style.is_order_known) {
-    reading.warning =
-        fmt::format("has ambiguous dates such as {}, which are read with the {} first; write them as YYYY-MM-DD",
-                    quoted_name(ambiguous), style.is_day_first ? "day" : "month");
-  }
+  if (day_first + month_first > 0) style.is_order_known = is_clear_majority(day_first, month_first);
+  if (!ambiguous.empty() && !style.is_order_known)
+    reading.warning = fmt::format("has ambiguous dates such as {}; write them as YYYY-MM-DD", quoted_name(ambiguous));
   if (years.is_year_first()) {
-    reading.warning =
-        "has dates that seem to begin with a year of two digits, which are not read; write them as YYYY-MM-DD";
+    reading.warning = "has dates that seem to begin with a year of two digits; write them as YYYY-MM-DD";
     return;
   }
   for (std::size_t k = 0; k < dates.size(); ++k) {
@@ -254,6 +264,7 @@ struct AmountEvidence {
   std::size_t integers = 0;
   std::size_t unclear_points = 0;  // The number of ambiguous amounts with a point, such as "1.299".
   std::size_t without_unit = 0;
+  double largest_integer = 0.0;
   std::string_view ambiguous;
   std::map<std::string, std::size_t> units;
 
@@ -264,6 +275,7 @@ struct AmountEvidence {
       ++(amount.with_point ? points : commas);
     } else if (amount.with_point == amount.with_comma) {
       ++integers;
+      largest_integer = std::max(largest_integer, std::abs(*amount.with_point));
     } else {
       ambiguous = text;
       if (std::abs(*amount.with_point) < std::abs(*amount.with_comma)) ++unclear_points;
@@ -276,29 +288,29 @@ struct AmountEvidence {
     if (usual != units.end() && style.unit.empty() &&
         (is_currency(usual->first) || (!is_trained && usual->second > without_unit)))
       style.unit = usual->first;
-    if (!is_trained && without_unit > 0 && !style.unit.empty() && !is_currency(style.unit))
-      reading.warning =
-          fmt::format("has numbers with and without the unit {}, which is assumed for all; write them alike",
-                      quoted_name(style.unit));
-    bool is_guess = points > 0 && commas > 0;
+    bool is_guess = points > 0 && commas > 0 && !is_clear_majority(points, commas);
     if (points != commas) {
       style.has_decimal_comma = commas > points;
       style.has_grouping_point = commas > points;
     } else if (!is_trained && unclear_points > 0) {
       // If integers are mixed with many values that have exactly three digits after the point, the point is probably a
-      // thousands separator.
+      // thousands separator. Among small integers, a few such values are fractions.
       constexpr std::size_t kBeyondChance = 5;
       style.has_grouping_point = is_currency(style.unit) || (integers > 0 && unclear_points >= kBeyondChance);
-      is_guess = integers > 0 && !style.has_grouping_point;
+      is_guess = is_guess || (largest_integer >= 100 && !style.has_grouping_point);
     }
-    if (is_guess && !ambiguous.empty()) {
-      reading.warning = fmt::format(
-          "has ambiguous numbers such as {}, which are read with a decimal {}; remove any thousands separators",
-          quoted_name(ambiguous), style.has_decimal_comma ? "comma" : "point");
+    if (is_guess && !ambiguous.empty())
+      reading.warning =
+          fmt::format("has ambiguous numbers such as {}; write them like 1299 or 1.2990", quoted_name(ambiguous));
+    for (const std::string& unit : std::views::keys(units)) {
+      if (is_currency(unit) && is_currency(style.unit) && !may_be_same_currency(unit, style.unit)) {
+        reading.warning = fmt::format("has amounts in {} and in {}; convert them to one currency",
+                                      quoted_name(style.unit), quoted_name(unit));
+      } else if (without_unit > 0 && unit_factor(unit, style.unit).value_or(1.0) != 1.0) {
+        reading.warning = fmt::format("has amounts in {}, in {} and without a unit; give each its unit",
+                                      quoted_name(style.unit), quoted_name(unit));
+      }
     }
-    const auto is_foreign = [&](const auto& unit) { return unit.first != style.unit && is_currency(unit.first); };
-    if (std::ranges::any_of(units, is_foreign))
-      reading.warning = "has more than one currency sign, and its amounts are not converted; use one currency";
   }
 };
 

@@ -342,6 +342,14 @@ std::vector<ColumnEncoding> survey_columns(FeatureTable& table, const std::vecto
     const bool is_weighted = !column.weights.empty();
     encoding.role = given ? *given : is_weighted ? FeatureRole::kList : survey.likely_role(table.side);
     if (encoding.role != FeatureRole::kIgnore) column.require_utf8();
+    // A single value, such as the date of an export, says nothing about the rows in either reading.
+    if (encoding.role == FeatureRole::kNumber && !given && !doubt.empty() && column.texts.size() == 1)
+      encoding.role = FeatureRole::kIgnore;
+    if (encoding.role == FeatureRole::kNumber && !doubt.empty()) {
+      throw Error(ErrorCode::kBadInput,
+                  fmt::format("the column {} {}, or give the column the role ignore", quoted_name(column.name), doubt),
+                  table.source);
+    }
     if (encoding.role == FeatureRole::kNumber) encoding.style = style;
     encoding.weights.assign(collect_features(survey, given.has_value(), is_weighted, encoding), 1.0F);
     if (encoding.weights.empty() && given && given != FeatureRole::kIgnore) {
@@ -357,12 +365,10 @@ std::vector<ColumnEncoding> survey_columns(FeatureTable& table, const std::vecto
     if (encoding.role != FeatureRole::kIgnore || (table.side == Side::kItems && !column.encoding_error))
       encoding.example = survey.example();
     if (encoding.role != FeatureRole::kNumber) {
-      doubt.clear();
       column.numbers = decltype(column.numbers)();
     } else if (encoding.knots.size() > 2 && !style.has_dates && style.unit.empty()) {
       numbers.push_back({&encoding, static_cast<double>(survey.cells()) / rows, survey.has_few_values()});
     }
-    if (!doubt.empty()) table.warnings.push_back(fmt::format("the column {} {}", quoted_name(column.name), doubt));
   }
   make_many_numbers_linear(numbers);
   return all;

@@ -482,7 +482,8 @@ void match_columns(FeatureTable& table, const FeatureEncoding& encoding, const L
       column->convert_to_text();
     if (wanted.role != FeatureRole::kNumber) continue;
     const std::string doubt = read_column_numbers(*column, &wanted.style, encoding.is_first_version).warning;
-    if (!doubt.empty()) table.warnings.push_back(fmt::format("the column {} {}", quoted_name(wanted.name), doubt));
+    if (!doubt.empty())
+      throw Error(ErrorCode::kBadInput, fmt::format("the column {} {}", quoted_name(wanted.name), doubt), table.source);
   }
   log_warnings(table, log);
   if (!has_any)

@@ -94,8 +94,7 @@ std::optional<double> parse_plain_number(std::string_view text) {
 std::optional<double> parse_styled_number(std::string_view text, const NumberStyle& style) {
   FeatureColumn column;
   column.add(0, text);
-  read_column_numbers(column, &style);
-  return column.numbers.front();
+  return read_column_numbers(column, &style).warning.empty() ? column.numbers.front() : std::nullopt;
 }
 
 /// Turns a number that has passed through single precision, such as 2.0999999046325684, back into 2.1.
@@ -246,17 +245,27 @@ std::optional<double> ColumnValues::parse_filter_number(const std::string& value
 }
 
 double ColumnValues::parse_bound(const ItemBound& bound) const {
-  const std::string name = quoted_name(column_.name);
-  if (numbers().cells.empty() && !column_.cells.empty()) {
+  const auto& [style, doubt] = numbers().reading;
+  const auto refusal = [this](const std::string& problem) {
+    return Error(ErrorCode::kBadInput, fmt::format("the column {} {}", quoted_name(column_.name), problem), "where");
+  };
+  if (!doubt.empty()) throw refusal(doubt);
+  if (numbers().cells.empty() && !column_.cells.empty())
+    throw refusal("has no numbers or dates; compare it with = or !=");
+  const std::optional<double> limit = parse_filter_number(bound.value);
+  if (!limit) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("the column {} has no numbers or dates; compare it with = or !=", name), "where");
+                fmt::format("a bound of the column {} must be {}, not {}", quoted_name(column_.name),
+                            style.has_dates ? "a date such as 2026-01-30" : "a number", quoted_name(bound.value)),
+                "where");
   }
-  if (const std::optional<double> limit = parse_filter_number(bound.value)) return *limit;
-  throw Error(ErrorCode::kBadInput,
-              fmt::format("a bound of the column {} must be {}, not {}", name,
-                          numbers().reading.style.has_dates ? "a date such as 2026-01-30" : "a number",
-                          quoted_name(bound.value)),
-              "where");
+  // In the column's own style, "1.299" may mean 1299. That matters if a cell lies between the two readings.
+  const double styled = undo_float_rounding(parse_styled_number(bound.value, style).value_or(*limit));
+  const auto is_between = [&](const auto& cell) { return (cell.first - *limit) * (cell.first - styled) <= 0; };
+  if (styled != *limit && std::ranges::any_of(numbers().cells, is_between))
+    throw refusal(
+        fmt::format("has points between thousands, so {0} is ambiguous; write {1} or {0}0", bound.value, styled));
+  return *limit;
 }
 
 bool ColumnValues::find_cells(const std::string& value, const auto& visit) const {
@@ -298,26 +307,17 @@ void ColumnValues::check_excluded_value(const std::string& value) const {
 
 void ColumnValues::check(const ItemCondition& condition, std::vector<std::string>& warnings) const {
   constexpr std::size_t kMostWarnings = 10;
-  const auto is_news = [&warnings](const std::string& beginning) {
-    return warnings.size() < kMostWarnings &&
-           std::ranges::none_of(warnings, [&](const std::string& said) { return said.starts_with(beginning); });
-  };
   const auto check_value = [&](const std::string& value) {
     if (find_cells(value, [](std::uint32_t) { return true; })) return;
     const std::string problem = fmt::format("no item of the catalog has the value {} in the column {}; ",
                                             quoted_name(value), quoted_name(column_.name));
-    if (is_news(problem)) warnings.push_back(problem + suggestion_for(value));
+    const auto is_same = [&problem](const std::string& said) { return said.starts_with(problem); };
+    if (warnings.size() < kMostWarnings && std::ranges::none_of(warnings, is_same))
+      warnings.push_back(problem + suggestion_for(value));
   };
   if (condition.any_of) std::ranges::for_each(*condition.any_of, check_value);
   for (const std::string& value : condition.none_of) check_excluded_value(value);
-  for (const ItemBound& bound : condition.bounds) {
-    const double limit = parse_bound(bound);
-    std::string doubt = numbers().reading.warning;
-    if (undo_float_rounding(parse_styled_number(bound.value, numbers().reading.style).value_or(limit)) != limit)
-      doubt = fmt::format("is compared with {}, in which the point is a decimal point", quoted_name(bound.value));
-    const std::string warning = fmt::format("the column {} of the catalog {}", quoted_name(column_.name), doubt);
-    if (!doubt.empty() && is_news(warning)) warnings.push_back(warning);
-  }
+  for (const ItemBound& bound : condition.bounds) (void)parse_bound(bound);
 }
 
 void ColumnValues::keep_passing(const ItemCondition& condition, std::vector<bool>& passes) const {

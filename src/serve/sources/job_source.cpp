@@ -3,7 +3,6 @@
 #include "serve/sources/job_source.hpp"
 
 #include <algorithm>
-#include <condition_variable>
 #include <cstdint>
 #include <exception>
 #include <map>
@@ -23,6 +22,7 @@
 #include "comm/run_keys.hpp"
 #include "comm/tls/networks.hpp"
 #include "comm/trust.hpp"
+#include "http/periodic_task.hpp"
 #include "serve/sources/replica.hpp"
 #include "serve/views/model_views.hpp"
 
@@ -362,7 +362,7 @@ class JobSource final : public Source {
         return options_.on_end(
             Error(ErrorCode::kIo, "the job has ended or is not responding: " + failure.message, error_location()));
       }
-      sleep_or_stop(kStorePollInterval, stop);
+      sleep_unless_stopped(kStorePollInterval, stop);
     }
   }
 
@@ -399,20 +399,14 @@ class JobSource final : public Source {
   void poll_owners_for(JobClock::duration time, const std::stop_token& stop) {
     constexpr std::chrono::seconds kSurveyEvery{1};
     const JobClock::time_point end = JobClock::now() + time;
-    while (sleep_or_stop(std::min<JobClock::duration>(kSurveyEvery, end - JobClock::now()), stop),
+    while (sleep_unless_stopped(std::min<JobClock::duration>(kSurveyEvery, end - JobClock::now()), stop) &&
            JobClock::now() < end) {
-      if (stop.stop_requested()) return;
       try {
         replica_.poll_owners(JobClock::now() + kSurveyEvery);
       } catch (const std::exception&) {  // The next refresh reports the problem.
         return;
       }
     }
-  }
-
-  void sleep_or_stop(JobClock::duration time, const std::stop_token& stop) {
-    std::unique_lock lock(mutex_);
-    sleep_condition_.wait_for(lock, stop, time, [] { return false; });
   }
 
   JobSourceOptions options_;
@@ -429,7 +423,6 @@ class JobSource final : public Source {
   std::unique_ptr<StoreWatch> watch_;
   JobClock::time_point register_at_;
   mutable std::mutex mutex_;
-  std::condition_variable_any sleep_condition_;
   std::string last_error_;
   std::uint64_t failed_refreshes_ = 0;
   std::jthread following_;

@@ -8,6 +8,8 @@
 #include <string>
 #include <system_error>
 
+#include "base/codec/decimal.hpp"
+
 namespace concerto::data {
 namespace {
 
@@ -58,10 +60,7 @@ bool is_digits(std::string_view text) noexcept {
 }
 
 std::optional<std::uint64_t> digits_value(std::string_view text) noexcept {
-  std::uint64_t value = 0;
-  const auto [end, status] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (status != std::errc{} || end != text.data() + text.size()) return std::nullopt;
-  return value;
+  return parse_exactly<std::uint64_t>(text);
 }
 
 }  // namespace concerto::data

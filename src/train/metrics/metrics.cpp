@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <cmath>
 #include <cstring>
 
@@ -12,6 +11,7 @@
 #include "concerto/base/error.hpp"
 
 #include "base/check.hpp"
+#include "base/codec/decimal.hpp"
 #include "train/metrics/ranking.hpp"
 #include "train/metrics/resident_test_set.hpp"
 #include "train/metrics/statistics.hpp"
@@ -102,11 +102,8 @@ Metric parse_metric(std::string_view name) {
                                    [&](const MetricName& candidate) { return candidate.text == stem; });
   if (known == kRankingNames.end()) refuse_metric(name, "unknown metric");
   if (at == std::string_view::npos) refuse_metric(name, "a ranking metric needs a cutoff, as in recall@20");
-  const std::string_view digits = name.substr(at + 1);
-  const auto [end, status] = std::from_chars(digits.data(), digits.data() + digits.size(), metric.k);
-  if (status != std::errc{} || end != digits.data() + digits.size() || metric.k == 0) {
-    refuse_metric(name, "the cutoff must be a positive integer");
-  }
+  metric.k = parse_exactly<decltype(metric.k)>(name.substr(at + 1)).value_or(0);
+  if (metric.k == 0) refuse_metric(name, "the cutoff must be a positive integer");
   metric.kind = known->kind;
   return metric;
 }

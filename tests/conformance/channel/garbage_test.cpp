@@ -8,6 +8,7 @@
 
 #include "comm/framing.hpp"
 #include "links.hpp"
+#include "support/frames.hpp"
 
 namespace concerto {
 namespace {

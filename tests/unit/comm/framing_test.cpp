@@ -6,6 +6,7 @@
 
 #include "base/random/rng.hpp"
 #include "comm/identity.hpp"
+#include "support/frames.hpp"
 
 namespace concerto {
 namespace {

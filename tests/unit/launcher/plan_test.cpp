@@ -181,11 +181,6 @@ class NamedServices final : public JobServices {
   [[nodiscard]] std::string job() const override { return "j"; }
   [[nodiscard]] std::string store() const override { return "embedded://h:1"; }
   [[nodiscard]] RankGrant admit(Rank /*rank*/) override { return {}; }
-  void publish_failure(const JobFailure& /*failure*/) override {}
-  void publish_stopping(int /*signal*/) override {}
-  void publish_ended() override {}
-  void publish_left() override {}
-  [[nodiscard]] int wake_descriptor() const noexcept override { return -1; }
   [[nodiscard]] std::vector<PeerEvent> take_events() override { return {}; }
 };
 

@@ -82,9 +82,14 @@ TEST(CellParsersTest, DatesKeepTheirValueInEverySpelling) {
               testing::Each(59.0));
 }
 
-TEST(CellParsersTest, GuessesAreReportedAndNamesAreNotNumbers) {
+TEST(CellParsersTest, DoubtsAreReportedAndNamesAreNotNumbers) {
   EXPECT_THAT(numbers_in_column({"01/02/1970"}, true), testing::ElementsAre(1.0));
-  EXPECT_THAT(numbers_in_column({"1.125", "2"}, true), testing::ElementsAre(1.125, 2.0));
+  EXPECT_THAT(numbers_in_column({"1.125", "2"}), testing::ElementsAre(1.125, 2.0));
+  for (const std::vector<std::string>& cells : std::vector<std::vector<std::string>>{
+           {"1.125", "320"}, {"1.125", "1,5", "1.5"}, {"5 g", "7 g", "1 kg", "3"}, {"$1", "C$2"}, {"1 SEK", "2 NOK"}})
+    (void)numbers_in_column(cells, true);
+  EXPECT_THAT(numbers_in_column({"5 g", "7 g", "3"}), testing::ElementsAre(5.0, 7.0, 3.0));
+  EXPECT_THAT(numbers_in_column({"$1", "$2", "3 USD", "$4 each"}), testing::ElementsAre(1.0, 2.0, 3.0, 4.0));
   EXPECT_THAT(numbers_in_column({"950", "1.2K"}), testing::ElementsAre(950.0, std::nullopt));
   EXPECT_THAT(numbers_in_column({"$1", "2 EUR"}, true), testing::ElementsAre(1.0, 2.0));
   EXPECT_THAT(numbers_in_column({"5 g", "7g", "1.5 KG", "2 m"}), testing::ElementsAre(5.0, 7.0, 1500.0, std::nullopt));

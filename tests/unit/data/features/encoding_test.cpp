@@ -69,6 +69,14 @@ TEST_F(FeatureEncodingTest, RolesAreDetectedAndCanBeOverridden) {
   EXPECT_THROW((void)parse_column_roles({"kind"}), Error);
 }
 
+TEST_F(FeatureEncodingTest, AmbiguousDatesAreRefusedOnlyWhereTheyAreUsed) {
+  const std::string text = "id,day,size\na0,01/02/2020,1\na1,03/04/2020,2.5\na2,05/06/2021,1\n";
+  EXPECT_THAT([&] { products(text, {"day=number"}); }, testing::ThrowsMessage<Error>(testing::HasSubstr("YYYY-MM-DD")));
+  EXPECT_NO_THROW(products(text, {"day=ignore"}));
+  EXPECT_NO_THROW(products("id,day,size\na0,01/02/2020,1\na1,01/02/2020,2.5\na2,01/02/2020,1\n"));
+  EXPECT_NO_THROW(products(text + "a3,25/06/2021,2\n", {"day=number"}));
+}
+
 TEST_F(FeatureEncodingTest, TheUnitOfANumberDoesNotMatter) {
   EXPECT_THAT(products("id,price\na0,1\na1,2.5\na2,1\n"),
               testing::Pointwise(testing::FloatNear(1e-6F), products("id,price\na0,1e9\na1,2.5e9\na2,1e9\n")));

@@ -60,7 +60,16 @@ TEST(ColumnValuesTest, ADecimalCommaMakesNoList) {
   EXPECT_THAT(prices.passing({"z=50"}), ElementsAre(1));
   EXPECT_THAT(prices.passing({"z>12.5", "z<=50"}), ElementsAre(1));
   EXPECT_THAT(prices.passing({"z!=12.5"}), ElementsAre(1, 2, 3));
-  EXPECT_THAT(prices.warnings({"z<1.299"}), ElementsAre(HasSubstr("decimal point")));
+  EXPECT_THROW((void)prices.passing({"z<1.299"}), Error);
+  EXPECT_THAT(prices.passing({"z<1.2990"}), ElementsAre());
+  EXPECT_THAT(prices.passing({"z<60.125"}), ElementsAre(0, 1, 3));
+}
+
+TEST(ColumnValuesTest, AnAmbiguousDateIsNoBound) {
+  const IndexedCells unclear{"01/02/2026", "03/04/2026"};
+  EXPECT_THROW((void)unclear.passing({"z<2026-02-01"}), Error);
+  EXPECT_THAT(unclear.passing({"z=01/02/2026"}), ElementsAre(0));
+  EXPECT_THROW((void)IndexedCells({"2026-01-02", "2026-03-04"}).passing({"z<01/02/2026"}), Error);
 }
 
 TEST(ColumnValuesTest, SinglePrecisionDoesNotMoveABound) {
