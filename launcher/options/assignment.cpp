@@ -130,21 +130,19 @@ Assignment assign(const LauncherOptions& options, const EnvironmentVariables& va
     throw bad("--nproc-per-node", fmt::format("{} launchers with {} workers each exceed the limit of {} workers",
                                               assignment.nodes, assignment.ranks_per_node, kMostRanks));
   }
-  if (options.rendezvous && is_etcd(*options.rendezvous)) {
-    if (assignment.nodes > 1 && assignment.job.empty()) {
-      throw bad("--job", "required with etcd and several launchers; pass the same job name to each launcher");
-    }
-    if (assignment.nodes > 1 && scheduler == nullptr && !options.node_rank) {
-      throw bad("--node-rank", fmt::format("required with --nnodes {}", assignment.nodes));
-    }
+  const bool has_etcd = options.rendezvous && is_etcd(*options.rendezvous);
+  if (has_etcd && assignment.nodes > 1 && assignment.job.empty()) {
+    throw bad("--job", "required with etcd and several launchers; pass the same job name to each launcher");
+  }
+  if (assignment.nodes > 1 && scheduler == nullptr && !options.node_rank) {
+    throw bad("--node-rank", fmt::format("required with --nnodes {}", assignment.nodes));
+  }
+  if (has_etcd) {
     assignment.rendezvous = *options.rendezvous;
     return assignment;
   }
   const std::string told = told_rendezvous(scheduler);
   if (assignment.nodes > 1) {
-    if (scheduler == nullptr && !options.node_rank) {
-      throw bad("--node-rank", fmt::format("required with --nnodes {}", assignment.nodes));
-    }
     if (!options.rendezvous && told.empty()) {
       throw bad("--rendezvous", fmt::format("required with --nnodes {}", assignment.nodes));
     }

@@ -10,6 +10,7 @@
 #include "base/check.hpp"
 #include "comm/patient_calls.hpp"
 #include "comm/run_keys.hpp"
+#include "http/periodic_task.hpp"
 
 namespace concerto {
 namespace {
@@ -75,8 +76,7 @@ void AsyncRunStore::run_tasks(std::deque<Task>& tasks, const std::stop_token& st
 /// for too long.
 bool AsyncRunStore::should_retry(const Result<void>& outcome, const std::stop_token& stop) {
   if (outcome || !may_pass(outcome.failure())) return false;
-  std::unique_lock lock(mutex_);
-  changed_.wait_for(lock, stop, Tick{100}, [] { return false; });
+  serve::sleep_unless_stopped(Tick{100}, stop);
   return true;
 }
 

@@ -47,10 +47,6 @@ void require_shape(Store& store, const std::string& announced, const Assignment&
   throw Error(ErrorCode::kBadInput, *conflict);
 }
 
-double seconds(std::chrono::milliseconds time) {
-  return std::chrono::duration<double>(time).count();
-}
-
 }  // namespace
 
 JobClaim::JobClaim(Store& store, const Assignment& assignment, const ClaimLimits& limits)
@@ -191,8 +187,10 @@ void await_claim(Store& store, const Assignment& assignment, std::chrono::millis
       }
     }
     if (Clock::now() >= end) {
-      throw Error(ErrorCode::kIo, fmt::format("launcher 0 was not found within {} s: {}", seconds(limit), reason),
-                  "--rendezvous");
+      throw Error(
+          ErrorCode::kIo,
+          fmt::format("launcher 0 was not found within {} s: {}", std::chrono::duration<double>(limit).count(), reason),
+          "--rendezvous");
     }
     pause("launcher 0: " + reason);
   }

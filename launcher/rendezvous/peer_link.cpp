@@ -154,8 +154,8 @@ class PeerLink::Impl {
   [[nodiscard]] bool have_all_joined() const noexcept { return have_all_joined_.load(); }
 
   std::vector<PeerEvent> take_events() {
-    std::uint64_t count = 0;
-    [[maybe_unused]] const ssize_t bytes = ::read(wake_.get(), &count, sizeof count);
+    eventfd_t count = 0;
+    eventfd_read(wake_.get(), &count);
     const std::lock_guard lock(mutex_);
     return std::exchange(events_, {});
   }

@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <cstdlib>
-#include <sstream>
 #include <system_error>
 
 #include "base/codec/split.hpp"
@@ -79,11 +78,11 @@ SearchPlaces machine_places() {
 
 std::vector<std::filesystem::path> library_folders(const SearchPlaces& places, const std::string& package) {
   Folders folders;
-  std::istringstream of_package(places.variable("CONCERTO_NVIDIA_PATH"));  // The Python package sets this.
-  for (std::string nvidia; std::getline(of_package, nvidia, ':');) {
+  const std::string of_package = places.variable("CONCERTO_NVIDIA_PATH");  // The Python package sets this.
+  for (const fs::path nvidia : split_at(of_package, ':')) {
     if (nvidia.empty()) continue;
-    folders.add(fs::path(nvidia) / "cu13" / "lib");
-    folders.add(fs::path(nvidia) / package / "lib");
+    folders.add(nvidia / "cu13" / "lib");
+    folders.add(nvidia / package / "lib");
   }
   std::vector<fs::path> toolkits;
   for (const char* name : {"CUDA_HOME", "CUDA_PATH"}) {

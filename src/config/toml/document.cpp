@@ -15,17 +15,14 @@
 
 #include "base/codec/split.hpp"
 #include "io/storage/pipes.hpp"
+#include "table/text/text_fields.hpp"
 
 namespace concerto::config {
 namespace {
 
 constexpr std::size_t kMostLineBytes = 8192;
 
-std::string_view trimmed(std::string_view text) {
-  const std::size_t begin = text.find_first_not_of(" \t");
-  if (begin == std::string_view::npos) return {};
-  return text.substr(begin, text.find_last_not_of(" \t") - begin + 1);
-}
+using data::trimmed;
 
 /// Returns a key as it stands in a TOML file: bare where it may be, and otherwise quoted.
 std::string key_text(std::string_view key) {
@@ -80,14 +77,13 @@ void check_size(std::string_view text, std::string_view name) {
                 fmt::format("the text has {} bytes, but a configuration may have at most 1 MiB", text.size()),
                 std::string(name));
   }
-  std::size_t line = 1;
-  for (std::size_t begin = 0; begin < text.size(); ++line) {
-    const std::size_t end = std::min(text.find('\n', begin), text.size());
-    if (end - begin > kMostLineBytes) {
+  std::size_t number = 0;
+  for (const std::string_view line : split_at(text, '\n')) {
+    ++number;
+    if (line.size() > kMostLineBytes) {
       throw Error(ErrorCode::kBadInput, fmt::format("the line is longer than {} bytes", kMostLineBytes),
-                  fmt::format("{}:{}", name, line));
+                  fmt::format("{}:{}", name, number));
     }
-    begin = end + 1;
   }
 }
 

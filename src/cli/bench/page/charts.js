@@ -186,6 +186,21 @@ function targetOf(one, within) {
   return final.median + (one.smaller_is_better === false ? -1 : 1) * within * Math.abs(final.median);
 }
 
+function referenceLine(label, from, to, y) {
+  return {
+    label,
+    data: [{x: from, y}, {x: to, y}],
+    showLine: true,
+    inLegend: true,
+    borderColor: color("soft"),
+    borderWidth: 1.5,
+    borderDash: [4, 4],
+    pointRadius: 0,
+    pointHitRadius: 0,
+    pointStyle: "line"
+  };
+}
+
 function qualityChart(one, looks, within) {
   const datasets = curves(one, looks, (run) => points(run.curve));
   if (datasets.length === 0) return null;
@@ -193,19 +208,7 @@ function qualityChart(one, looks, within) {
   const shown = qualityRange(datasets, target, one.smaller_is_better !== false, within);
   const end = Math.max(...datasets.map(({data}) => data[data.length - 1].x));
   if (target !== null) {
-    datasets.push({
-      label: "target",
-      data: [{x: 0, y: target}, {x: end, y: target}],
-      showLine: true,
-      inLegend: true,
-      borderColor: color("soft"),
-      borderWidth: 1.5,
-      borderDash: [4, 4],
-      pointRadius: 0,
-      pointHitRadius: 0,
-      pointStyle: "line",
-      order: 3
-    });
+    datasets.push({...referenceLine("target", 0, end, target), order: 3});
     for (const level of one.levels) {
       const time = number(medianRun(level)?.time_to_target);
       if (time === null) continue;
@@ -417,18 +420,7 @@ function networkChart(cases, looks) {
   if (new Set(xs).size < 2) return null;
   const [low, high] = [Math.min(...xs) / 1.3, Math.max(...xs) * 1.3];
   const highest = Math.max(1, ...datasets.flatMap(({data}) => data.map(({high: top}) => top)));
-  datasets.push({
-    label: "baseline",
-    data: [{x: low, y: 1}, {x: high, y: 1}],
-    showLine: true,
-    inLegend: true,
-    borderColor: color("soft"),
-    borderWidth: 1.5,
-    borderDash: [4, 4],
-    pointRadius: 0,
-    pointHitRadius: 0,
-    pointStyle: "line"
-  });
+  datasets.push(referenceLine("baseline", low, high, 1));
   const ticks =
       [0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 50, 100].filter((value) => value >= low && value <= high);
   return {
