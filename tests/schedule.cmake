@@ -64,7 +64,7 @@ endif()
 # The rest of this file leaves out what a merge need not wait for. First: more orders of threads, groups of
 # other sizes, a second thousand seeds, a minute of kills, the files in configs/, the benchmark scripts, and what the
 # scripts mark with the help of e2e/long_runs.py.
-set_property(TEST conformance conformance_cuda_on_host conformance_cuda_on_host_more ${script_tests} APPEND PROPERTY
+set_property(TEST conformance conformance_cuda_on_host conformance_cuda_on_host_more library ${script_tests} APPEND PROPERTY
   ENVIRONMENT CONCERTO_SHORT_TESTS=1)
 set_property(TEST write_history_test APPEND PROPERTY ENVIRONMENT CONCERTO_KILLS=12)
 concerto_cases(conformance_communicator SKIP Groups/*8 Groups/*4 Groups/*2)

@@ -25,7 +25,8 @@ KEYS = {  # The configuration key of each parameter that has one.
 _PER_RUN_KEYS = ("compute.threads", "compute.backend", "replication.level", "output.checkpoints")
 _PARAMETER_OF = {key: name for name, key in KEYS.items()}
 _COLUMN_PREFIX = "data.columns."
-_LAYOUT_KEYS = ("data.format", "data.separator", "data.header", "data.encoding", "data.missing", "data.item_separator")
+_LAYOUT_KEYS = ("data.format", "data.separator", "data.header", "data.encoding", "data.missing", "data.item_separator",
+                "data.date_order")
 
 
 class DefaultText(str):

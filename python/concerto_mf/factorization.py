@@ -351,7 +351,7 @@ class Factorization(ModelQueries, FittedModel):
         return self
 
     def partial_fit(self, X: Any = None, y: Any = None, *, history: Any = None,  # noqa: N803
-                    event_store: Any = None, again: bool = False) -> Factorization:
+                    event_store: Any = None) -> Factorization:
         """Add new interactions, users and items to the model. Without a fitted model, this is `fit`.
 
         Only the users and items in `X` are computed again, each from all of its interactions, with the hyperparameters
@@ -367,8 +367,6 @@ class Factorization(ModelQueries, FittedModel):
             All earlier interactions. Required for the first update of a model that was saved with `keep_seen=False`.
         event_store : path, URL or None, default=None
             The event store of a server. Its new events are learned too, and its erased users are removed.
-        again : bool, default=False
-            Whether to learn timed interactions that the model has already learned. Otherwise they are skipped.
 
         Returns
         -------
@@ -387,10 +385,9 @@ class Factorization(ModelQueries, FittedModel):
                 name = "event_store" if history is None else "history"
                 raise ValueError(f"{name} needs a fitted model; call fit or open first")
             return self.fit(X, y)
-        self._warn_of_ignored_values(X, y)
         earlier = None if history is None else self._read_interactions(history, None, "history")
         added = _engine.Ratings() if X is None and event_store else self._read_interactions(X, y, "X")
-        self._model = self._fitted().updated(added, earlier, os.fsdecode(event_store or ""), bool(again))
+        self._model = self._fitted().updated(added, earlier, os.fsdecode(event_store or ""))
         self._known_ids, self._metrics = {}, None
         return self
 
@@ -567,17 +564,7 @@ class Factorization(ModelQueries, FittedModel):
         ratings = self._read(data, values, name, lambda path, _: _engine.Ratings.read(path, reading), is_training=True)
         if len(ratings) == 0:
             raise ValueError(f"{name} has no interactions")
-        if settings.get("data.columns.value", "none") == "none":  # Otherwise the engine warns.
-            self._warn_of_ignored_values(data, values)
         # Workers get the interactions without the original columns.
         if name == "X" and _training.needs_command(settings, self.workers):
             settings = self._detected_columns(data) | settings
         return ratings, settings
-
-    def _warn_of_ignored_values(self, data: Any, values: Any) -> None:
-        column = self._columns(data).get("value", "none")
-        uses_values = _engine.uses_values(list(self._reading_settings().items()))
-        if not uses_values and (values is not None or column != "none"):
-            source = f"column {column!r}" if values is None else "y"
-            warn(f"the values in {source} are ignored, so every interaction counts as 1; to use them, fit with "
-                 "settings={\"model.values\": \"weight\"}")

@@ -13,6 +13,8 @@
 #include "interpreter.hpp"
 #include "load/file_layout.hpp"
 #include "load/reading_rules.hpp"
+#include "load/value_meaning.hpp"
+#include "table/parser/value_scan.hpp"
 
 namespace concerto::python {
 namespace {
@@ -67,6 +69,11 @@ void bind_entries(nb::module_& module) {
       .def("__len__", &Ratings::size);
   module.def("uses_values",
              [](const concerto::Settings& settings) { return used_columns(make_config(settings)).values; });
+  module.def("values_vary", [](const nb::ndarray<const float, nb::ndim<1>, nb::c_contig, nb::device::cpu>& values) {
+    concerto::data::ValueVariety variety;
+    variety.add({values.data(), values.size()});
+    return variety.varies();
+  });
   module.def("value_kind", [](const std::string& path, const concerto::Settings& layout) {
     Config config = make_config(layout);
     config.data.train = path;

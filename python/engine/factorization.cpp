@@ -289,12 +289,12 @@ void bind_model_operations(nb::class_<Recommender>& model) {
       .def(
           "updated",
           [](const Recommender& self, const Ratings& added, const std::optional<const Ratings*>& history,
-             const std::string& store, bool again) {
+             const std::string& store) {
             return run_with_log([&](const Log& log) {
-              return self.updated(added, {history.value_or(nullptr), log, store, again});
+              return self.updated(added, {history.value_or(nullptr), log, store});
             });
           },
-          "added"_a, "history"_a.none(), "event_store"_a, "again"_a)
+          "added"_a, "history"_a.none(), "event_store"_a)
       .def(
           "with_added",
           [](const Recommender& self, const std::string& items, const std::string& users) {

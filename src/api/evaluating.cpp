@@ -21,6 +21,7 @@ namespace {
 HeldOut to_model_rows(const Model& model, const RawRatings& raw, ThreadPool& pool, bool names_unknown = false) {
   DataSpec rules = entry_rules(model, std::nullopt);
   rules.names_unknown = names_unknown;
+  rules.is_implicit = model.objective.is_implicit();
   if (raw.values.empty()) rules.accept_all_values();
   return build_held_out(raw, model.user_ids, model.item_ids, rules, pool);
 }
@@ -128,7 +129,8 @@ Recommender::State::FullEvaluation Recommender::State::evaluate_rows(
   std::optional<RawRatings> lines;
   std::optional<FileRules> rules = entries.unread;
   if (rules) {
-    rules->building.wants_times = model().objective.is_implicit();  // They order the visits of new users.
+    rules->building.is_implicit = rules->building.wants_times =
+        model().objective.is_implicit();  // They order the visits of new users.
     rules->building.names_unknown = options.other_lists != nullptr;
   } else {
     lines = entries.copy_all();

@@ -14,6 +14,9 @@
 #include "data/build/split.hpp"
 #include "data/spellings.hpp"
 #include "load/reading_rules.hpp"
+#include "load/value_meaning.hpp"
+#include "table/layout/column_names.hpp"
+#include "table/parser/value_scan.hpp"
 #include "table/text/ids.hpp"
 #include "table/text/times.hpp"
 #include "table/typed/table.hpp"
@@ -80,9 +83,9 @@ Ratings& Ratings::operator=(Ratings&&) noexcept = default;
 UsedColumns used_columns(const Config& config) {
   const DataSpec rules = reading_rules(config);
   const DataSpec options = dataset_options(config.data, rules);
-  const bool keeps_newest = options.duplicates == Duplicates::kLast && options.by_time && options.use_values;
-  return {rules.use_values || options.filters_values(),
-          keeps_newest || rules.key_requiring_times != nullptr || rules.wants_times || splits_by_time(config.data)};
+  return {rules.use_values || options.filters_values(), options.updates_need_times() ||
+                                                            rules.key_requiring_times != nullptr || rules.wants_times ||
+                                                            splits_by_time(config.data)};
 }
 
 void Ratings::Entries::read_file(const std::filesystem::path& file, ReadOptions options, bool wants_times,
@@ -91,7 +94,7 @@ void Ratings::Entries::read_file(const std::filesystem::path& file, ReadOptions 
   const ReadAs found = recognize(file, options);
   if (!found.is_frame || found.is_parquet) origin.file = origin.name;
   origin.readership = note_inputs({{"", file}});
-  options.keep_times = wants_times && !found.columns.time.empty();
+  options.keep_times = (wants_times || data::is_name_of_counts(found.columns.value)) && !found.columns.time.empty();
   try {
     read = read_ratings(file, options, pool);
   } catch (const Error& error) {
@@ -103,9 +106,12 @@ void Ratings::Entries::read_file(const std::filesystem::path& file, ReadOptions 
 }
 
 config::ValueKind Ratings::Entries::value_kind(Config config) const {
-  if (read.values.empty() && std::ranges::count(values, 1.0F) == std::ssize(values)) return config::ValueKind::kNone;
+  data::ValueVariety variety;
+  variety.add(read.values);
+  variety.add(values);
+  if (!variety.varies() && !is_prepared()) return config::ValueKind::kNone;
   config.data.train = origin.file;
-  return origin.file.empty() ? config::ValueKind::kRatings : detect_value_kind(config);
+  return is_prepared() ? detect_value_kind(config) : kind_by_name(read.read_as.columns.value);
 }
 
 bool Ratings::Entries::is_prepared() const {

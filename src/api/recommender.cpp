@@ -8,6 +8,7 @@
 #include "api/recommender_state.hpp"
 #include "config/paths.hpp"
 #include "config/train_options.hpp"
+#include "data/input_lines.hpp"
 #include "data/spellings.hpp"
 #include "io/storage/storage.hpp"
 #include "load/model_files.hpp"
@@ -99,15 +100,17 @@ Recommender Recommender::State::with_model(Model changed) const {
 Recommender Recommender::updated(const Ratings& added, const UpdateOptions& options) const {
   const std::scoped_lock lock(state_->lock);
   if (!options.backend.empty()) require_update_backend(options.backend, "UpdateOptions::backend");
-  const bool has_ages = weighs_times(model()) || adjustments_of(model()).uses_times();
+  const Adjustments& adjustments = adjustments_of(model());
+  const bool has_times = weighs_times(model()) || adjustments.uses_times() || adjustments.seconds ||
+                         (model().seen && model().seen->lines && !model().seen->lines->times.empty());
   for (const Ratings* ratings : {&added, options.history}) {
-    if (has_ages && ratings != nullptr && ratings->entries_->origin.time_error)
+    if (has_times && ratings != nullptr && ratings->entries_->origin.time_error)
       throw Error(*ratings->entries_->origin.time_error);
   }
   const RawRatings raw = added.entries_->copy_all();
   const RawRatings history = options.history != nullptr ? options.history->entries_->copy_all() : RawRatings{};
   const UpdateData data{raw, added.entries_->name_or("the new interactions"), history.size() > 0 ? &history : nullptr,
-                        options.again, options.backend.empty() ? state_->compute.backend : options.backend};
+                        options.backend.empty() ? state_->compute.backend : options.backend};
   ThreadPool& pool = state_->engine.pool();
   Model result = options.event_store.empty()
                      ? updated_model(model(), data, pool, options.log)
@@ -167,12 +170,10 @@ Ratings Recommender::read(const std::filesystem::path& file, const DataConfig& l
     throw Error(ErrorCode::kBadInput, "the model was trained without event weights; train it again with them",
                 "data.events");
   }
-  std::string warning;
-  const Log keep_warning([&warning](LogLevel, const std::string& line) { warning = line; });
-  FileRules rules = file_rules(model(), given, {file.string()}, std::nullopt, keep_warning);
+  FileRules rules = file_rules(model(), given, {file.string()}, std::nullopt, {});
   if (only_pairs) rules = of_pairs(std::move(rules));
   rules.reading.need_values = false;
-  rules.reading.may_lack_times = data::RegisteredTable::name_at(file).has_value();
+  rules.reading.may_lack_times = true;
   const std::scoped_lock lock(state_->lock);
   ThreadPool& pool = state_->engine.pool();
   Ratings ratings;
@@ -188,7 +189,7 @@ Ratings Recommender::read(const std::filesystem::path& file, const DataConfig& l
   } else {
     ratings.entries_->read_file(file, rules.layouts.options_for(rules.reading, file), !only_pairs, pool);
   }
-  if (!warning.empty()) read.read_as.warning = warning;
+
   if (read.read_as.is_frame) {
     data::merge_spellings(read.users, model().user_ids);
     data::merge_spellings(read.items, model().item_ids);

@@ -114,9 +114,7 @@ void check_in_memory_data(const RawRatings& entries, const RatingsOrigin& origin
                 "ratings");
   }
   const bool needs_times = rules.key_requiring_times != nullptr || splits_by_time(data);
-  if (needs_times && origin.time_error) throw Error(*origin.time_error);
-  if (rules.wants_times && origin.time_error)
-    log.warn(fmt::format("{}; the timestamps are ignored", origin.time_error->what()));
+  if ((needs_times || rules.wants_times) && origin.time_error) throw Error(*origin.time_error);
   if (entries.times.empty() && rules.half_life_seconds > 0.0)
     log.warn("model.half_life has no effect, because the data has no timestamps");
   if (entries.times.empty() && data.split && data.split->by.starts_with("last")) {
@@ -139,8 +137,7 @@ LoadedData load_in_memory_data(RawRatings entries, const RatingsOrigin& origin, 
   LoadedData loaded = loader.load(std::move(entries));
   const bool keeps_newest =
       loaded.merging.duplicates == Duplicates::kLast && data.duplicates != "last_line" && rules.use_values;
-  if (origin.time_error && keeps_newest && found_duplicate_pairs(loaded.counts))
-    warn_of_invalid_timestamps(*origin.time_error, log);
+  if (origin.time_error && keeps_newest && found_duplicate_pairs(loaded.counts)) throw Error(*origin.time_error);
   return loaded;
 }
 

@@ -100,7 +100,8 @@ void add_layout_options(CLI::App& command, const TakeFlag& take) {
     take(flag);
   };
   add_key_options(command, take_events, {"data.events"}, kGroup);
-  add_key_options(command, take, {"data.separator", "data.header", "data.encoding", "data.missing"}, kGroup);
+  add_key_options(command, take, {"data.separator", "data.header", "data.encoding", "data.date_order", "data.missing"},
+                  kGroup);
 }
 
 CLI::Option* add_file_option(CLI::App& command, const std::string& name, std::string& file, const std::string& help) {

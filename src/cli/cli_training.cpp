@@ -252,7 +252,7 @@ void declare_prepare(CLI::App& command, PrepareArguments& arguments) {
           "The same as --objective implicit")
       ->excludes("--objective");
   command.add_flag("--keep-times", arguments.keep_times,
-                   "Keep the timestamps, for splits by time, half-lives, trends and recency");
+                   "Require timestamps. Otherwise they are kept only if they can be read");
   add_test_set_options(command, settings);
   for (const char* name : {"--split-by", "--split-seed"}) command.get_option(name)->needs("--split");
   add_key_options(command, into(settings), {"compute.memory_limit_bytes", "compute.threads", "security.at_rest_key"});

@@ -189,8 +189,10 @@ struct DataSpec {
   bool need_values = true;
   /// The event weights that the values were made from, if any. Values of 0 are then dropped, and only sums are capped.
   std::string events{};
-  /// Whether a negative value is a return, which cancels as much of its pair. A pair with nothing left is dropped.
+  /// Whether a value of 0 only marks its item as seen, and a negative value is a return, which cancels as much of its
+  /// pair. A pair with nothing left is dropped. This holds even if the values are not used otherwise.
   bool nets_returns = false;
+  bool has_amounts = false;  ///< Whether the values are counts, of which a later return may cancel a part.
   /// Above 0: a training entry that is so much older than the newest one counts half as much, and so on: its value is
   /// its weight, times the value where values are used. Needs times. Of equal pairs without values the newest counts.
   double half_life_seconds = 0.0;
@@ -215,14 +217,17 @@ struct DataSpec {
 
   // What is kept beside the matrices
   bool keep_times = false;  ///< Whether the timestamps are kept. If so, a file without them is an error.
-  /// Whether to keep timestamps if the data has valid ones. They are dropped if memory is short, unless `is_automatic`
-  /// or `is_for_any_run` is set.
+  /// Whether to keep timestamps if the data has a column of them. They are dropped if memory is short, unless
+  /// `is_automatic` or `is_for_any_run` is set.
   bool wants_times = false;
   const char* key_requiring_times = nullptr;  ///< The name of a key that requires timestamps, for messages, or null.
   bool keeps_merged = false;                  ///< With `keep_times`, whether to fill EntryTimes::merged.
   bool keeps_places = true;    ///< With `keep_times`, whether to fill EntryTimes::places, which a directory needs.
   bool keep_left_out = false;  ///< Whether to keep the pairs that are not trained on but count as seen.
-  bool names_unknown = false;  ///< Whether to fill HeldOut::named_unknown.
+  /// Whether to keep what an update must know of the lines: their times, or with `needs_lines` the lines themselves.
+  bool is_updatable = false;
+  bool caps_late_times = true;  ///< False if the timestamps are only stored, and nothing is computed from them.
+  bool names_unknown = false;   ///< Whether to fill HeldOut::named_unknown.
 
   // Who asks for the data
   bool is_automatic = false;  ///< The value of `model.auto`.
@@ -234,6 +239,17 @@ struct DataSpec {
 
   /// Whether the run needs the timestamps of the earlier occurrences of a repeated pair.
   [[nodiscard]] bool needs_repeat_times() const noexcept { return is_implicit && (is_automatic || keeps_repeats); }
+  /// Whether an update must know the times of the earlier lines, to tell a repeated line from a new one.
+  [[nodiscard]] bool updates_need_times() const noexcept {
+    return use_values || has_amounts || keeps_repeats || filters_values();
+  }
+  /// Whether an update needs the earlier lines themselves, because the value and the latest time of a pair do not tell
+  /// what becomes of it. `has_returns` is whether a value is negative.
+  [[nodiscard]] bool needs_lines(bool has_times, bool has_returns) const noexcept {
+    if (nets_returns && (has_returns || (has_amounts && (has_times || !use_values)))) return true;
+    return has_times && (filters_values() || keeps_repeats || half_life_seconds > 0.0 ||
+                         (use_values && duplicates != Duplicates::kLast));
+  }
   /// Whether held-out pairs are stored as seen, which hides them from recommendations.
   [[nodiscard]] bool hides_held_out() const noexcept { return keep_left_out && !keeps_repeats; }
   /// Whether timestamps, if there are any, decide which value of a repeated pair is kept.
@@ -248,7 +264,9 @@ struct DataSpec {
     return accepts(value) && !(EventWeights::is_shown(value) && shows_events());
   }
   [[nodiscard]] bool filters_values() const noexcept { return min_value || max_value || !events.empty(); }
-  [[nodiscard]] bool is_only_seen(float value) const noexcept { return !events.empty() && value == 0.0F; }
+  [[nodiscard]] bool is_only_seen(float value) const noexcept {
+    return value == 0.0F && (nets_returns || !events.empty());
+  }
   /// The limits are rounded like the values, so that a value that is written like a limit is within it.
   [[nodiscard]] bool is_too_low(float value) const noexcept {
     return is_only_seen(value) || (min_value && value < static_cast<float>(*min_value));
@@ -271,14 +289,14 @@ struct BuildCounts {
   EntryIndex held_out = 0;           ///< of both held-out parts, before merging
   EntryIndex held_out_known = 0;     ///< of them, after merging: pairs of the training part, left out
   EntryIndex held_out_merged = 0;    ///< of both held-out parts: read there less kept
-  EntryIndex not_positive = 0;       ///< entries of value 0 or less that count as 1, because values are ignored
+  EntryIndex not_positive = 0;       ///< Only in older directories: values of 0 or less that were taken as 1.
   EntryIndex of_rare_items = 0;      ///< dropped because of min_item_entries
   EntryIndex above_max_value = 0;
   EntryIndex capped = 0;  ///< values and times that OutlierAction::kCap replaced
   /// A sentence each for the capped times, values and sums, in this order. It names the most extreme one, with its user
   /// and item.
   std::vector<std::string> outliers{};
-  EntryIndex only_seen = 0;  ///< The number of events of weight 0. They are included in `below_min_value`.
+  EntryIndex only_seen = 0;  ///< The number of lines with the value 0. They are included in `below_min_value`.
   /// With DataSpec::names_unknown, the sorted ids of the items that filters left without a training entry.
   std::vector<std::string> filtered_items{};
   EntryIndex late = 0;      ///< The times after the end of the log. They are included in `capped`.

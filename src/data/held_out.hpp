@@ -64,8 +64,8 @@ struct HeldOut {
   std::uint64_t unknown_users = 0;    ///< distinct users that training does not know
   IdMatch user_ids = {};              ///< of the file that it was read from
   IdMatch item_ids = {};
-  EntryIndex merged = 0;        ///< likewise: entries that repeated a pair and were merged
-  EntryIndex not_positive = 0;  ///< likewise: of value 0 or less, counted as 1 because values are ignored
+  EntryIndex merged = 0;  ///< likewise: entries that repeated a pair and were merged
+
   std::vector<NamedEntry> named_unknown = {};  ///< with DataSpec::names_unknown, the entries of `unknown`
   std::vector<VisitEntry> visits = {};         ///< A sample of the unknown users, sorted by user, if there were times.
   [[nodiscard]] EntryIndex entries() const noexcept { return known.columns.size() + unknown.size(); }

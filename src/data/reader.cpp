@@ -64,8 +64,7 @@ RawRatings read_ratings(const std::filesystem::path& path, const ReadOptions& op
     data::ArraySink entries(pool);
     RawRatings raw = data::read_text(path, options, entries, pool);
     entries.move_into(raw);
-    const std::string doubt = data::finalize_times(raw.times, name, options.end_of_log);
-    if (raw.read_as.warning.empty()) raw.read_as.warning = doubt;
+    raw.read_as.date_order = data::finalize_times(raw.times, name, options.dates);
     return raw;
   } catch (const std::bad_alloc&) {
     throw Error(ErrorCode::kOutOfMemory, "not enough memory to load the interactions", name);

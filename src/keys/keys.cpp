@@ -102,6 +102,11 @@ std::vector<Key> data_keys(DataConfig& data) {
        {"--catalog-encoding", "Encoding of feature files and catalogs that are not UTF-8", "TEXT"}},
       {"data.item_separator", WordKey{data.item_separator, {"auto", "none", "|", ";", ","}},
        "The character that joins several items in one cell, as in tea|milk. With \"none\", such a cell is one item."},
+      {"data.date_order",
+       WordKey{data.date_order, {"day_first", "month_first", "year_first"}},
+       "How to read a date such as 03/04/2021. By default the other dates of the file decide, or else the order that "
+       "the model has stored.",
+       {"--date-order", "How to read a date such as 03/04/2021: day_first, month_first or year_first", "TEXT"}},
       {"data.missing",
        WordKey{data.missing, {"error", "skip", "keep"}},
        "How to handle lines without an id or a value: \"error\" rejects the file, \"skip\" drops and counts the lines, "
@@ -204,8 +209,8 @@ std::vector<Key> model_keys(ModelConfig& model) {
        "\"explicit\" predicts the observed ratings. \"implicit\" ranks items from implicit feedback, and treats "
        "unobserved pairs as weak negatives.",
        {"--objective",
-        "explicit to predict ratings, which is the default for data with values, or implicit to rank items from "
-        "clicks, plays or purchases",
+        "explicit to predict ratings or measurements, or implicit to rank items from clicks, plays or purchases. By "
+        "default the data decides",
         "TEXT"}},
       {"model.auto",
        FlagKey{model.automatic},

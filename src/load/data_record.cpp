@@ -34,7 +34,8 @@ constexpr auto kDataRecordCodec = make_codec<DataRecord>([](auto& fields, auto& 
   fields.each(summary.extremes, plain);
   fields.each(summary.levels, [&](auto& level) { fields(level.first, level.second); });
   for (auto* set : {&record.test_facts, &record.validation_facts}) {
-    fields(set->entries, set->known, set->dislikes, set->trained, set->not_positive, set->merged, set->user_ids.ids,
+    EntryIndex unused = 0;
+    fields(set->entries, set->known, unused, set->trained, unused, set->merged, set->user_ids.ids,
            set->user_ids.unknown, set->item_ids.ids, set->item_ids.unknown);
   }
   fields(record.unknown_validation_users, record.reference_time, record.lacks_unknown_left_out,
@@ -61,6 +62,10 @@ DataRecord read_record(const PreparedDirectory& files) {
   }
   const MappedFile file = files.map_piece(prepared::kRecordName);
   DataRecord record = kDataRecordCodec.decode_or_throw(file.bytes(), files.path(prepared::kRecordName));
+  if (files.has_file(prepared::kDateOrderName)) {
+    const MappedFile order = files.map_piece(prepared::kDateOrderName);
+    record.read_as.date_order.assign(reinterpret_cast<const char*>(order.bytes().data()), order.bytes().size());
+  }
   const auto is_foreign = [&](const VisitEntry& one) { return one.item != kNoRow && one.item >= files.header().items; };
   if (std::ranges::any_of(record.test_visits, is_foreign) || std::ranges::any_of(record.validation_visits, is_foreign))
     throw Error(ErrorCode::kCorrupt, "a held-out item has no row", files.path(prepared::kRecordName));

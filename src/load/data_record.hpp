@@ -30,6 +30,12 @@ struct DataRecord : prepared::BuildResults {
   /// the settings that it was made with, and its `summary` is empty.
   bool lacks_lines = false;
 
+  /// Gives `data` the limits on values that drop the marks for "not rated", unless it has limits of its own.
+  void complete_limits(DataConfig& data) const {
+    if (data.min_value || data.max_value) return;
+    data.min_value = settings.min_value;
+    data.max_value = settings.max_value;
+  }
   [[nodiscard]] EntryIndex dropped() const noexcept {
     return counts.below_min_value + counts.above_max_value + counts.of_rare_items + counts.returned;
   }

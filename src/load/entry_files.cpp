@@ -59,16 +59,10 @@ std::vector<NamedEntry> unknown_test_entries(const PreparedDirectory& files, con
 
 RawRatings read_with_optional_times(const std::filesystem::path& path, const FileRules& rules, ThreadPool& pool) {
   const ReadOptions options = rules.layouts.options_for(rules.reading, path);
-  if (rules.building.wants_times && !options.keep_times && !recognize(path, options).columns.time.empty()) {
-    ReadOptions dated = options;
-    dated.keep_times = dated.may_lack_times = true;
-    try {
-      return read_ratings(path, dated, pool);
-    } catch (const Error& error) {  // The read below reports any error that is not about the timestamps.
-      if (error.code() != ErrorCode::kBadInput) throw;
-    }
-  }
-  return read_ratings(path, options, pool);
+  ReadOptions dated = options;
+  if (rules.building.wants_times && !options.keep_times)
+    dated.keep_times = dated.may_lack_times = !recognize(path, options).columns.time.empty();
+  return read_ratings(path, dated, pool);
 }
 
 bool needs_times(const std::optional<SplitOptions>& split) {
@@ -114,7 +108,7 @@ void with_workspace(const std::filesystem::path& path, bool spills, const Log& l
 
 }  // namespace
 
-void read_and_build(const ReadLines& read, const BuildLines& build, const FileRules& rules, const Log& of_times,
+void read_and_build(const ReadLines& read, const BuildLines& build, const FileRules& rules,
                     const builder::Workspace& space) {
   ReadOptions reading = rules.reading;
   const bool needs_all_times =
@@ -126,28 +120,24 @@ void read_and_build(const ReadLines& read, const BuildLines& build, const FileRu
     lines.reset();
     space.team().run_together([&] { lines = read(options); });
   };
-  // Reads the file with timestamps. If they are optional and one is invalid, reads it again without them and returns
-  // the error.
-  const auto read_with_times = [&]() -> std::optional<Error> {
-    ReadOptions dated = reading;
-    if (!reading.keep_times) dated.keep_times = dated.may_lack_times = true;
-    try {
-      read_again(dated);
-      return std::nullopt;
-    } catch (const Error& error) {
-      if (reading.keep_times || error.code() != ErrorCode::kBadInput) throw;
-      read_again(reading);
-      return error;
-    }
-  };
-  if (!rules.building.wants_times) {
+  ReadOptions dated = reading;
+  if (!reading.keep_times) dated.keep_times = dated.may_lack_times = true;
+  const bool uses_times = reading.keep_times || rules.building.wants_times;
+  bool has_times = uses_times || rules.stores_times;
+  try {
+    read_again(has_times ? dated : reading);
+  } catch (const Error& error) {  // Times that only a later update would need must not make a good file fail.
+    if (uses_times || !has_times || error.code() != ErrorCode::kBadInput) throw;
     read_again(reading);
-  } else if (const std::optional<Error> error = read_with_times()) {
-    of_times.warn(fmt::format("{}; the timestamps are ignored", error->what()));
+    has_times = false;
   }
 
   DataSpec building = rules.building;
-  building.keep_times = building.keep_times || rules.building.wants_times;
+  building.keep_times = building.keep_times || building.wants_times;
+  if (has_times && rules.stores_times && !building.keep_times && (building.is_for_any_run || building.keeps_newest())) {
+    building.keep_times = true;
+    building.caps_late_times = building.is_implicit;
+  }
   const ColumnNames& columns = lines->metadata.read_as.columns;
   const bool is_dated = !columns.time.empty() && !(columns.value.empty() && columns.event.empty());
   if (is_dated && !needs_all_times && building.keeps_newest()) {
@@ -156,7 +146,7 @@ void read_and_build(const ReadLines& read, const BuildLines& build, const FileRu
     const bool surely_repeats =
         (building.filters_values() || building.keeps_repeats) && builder::has_repeats(lines->entries, space);
     if (!surely_repeats && build(std::exchange(lines, std::nullopt).value(), building, true)) return;
-    if (const std::optional<Error> error = read_with_times()) warn_of_invalid_timestamps(*error, rules.log);
+    read_again(dated);
   }
   build(std::move(lines).value(), building, false);
 }
@@ -176,13 +166,7 @@ void read_held_out_and_build(const std::filesystem::path& path, const BuildLines
       users.first_index = rules.first_user;
     return lines;
   };
-  read_and_build(read, build, held_out_file_rules(rules), {}, space);
-}
-
-void warn_of_invalid_timestamps(const Error& error, const Log& log) {
-  log.warn(fmt::format(
-      "{}: {}; ignoring timestamps, so duplicate user-item pairs keep the last line instead of the newest one",
-      error.where(), error.message()));
+  read_and_build(read, build, held_out_file_rules(rules), space);
 }
 
 HeldOut build_with_id_maps(const std::filesystem::path& path, RawRatings raw, const IdMap& users, const IdMap& items,
@@ -198,7 +182,7 @@ HeldOut build_with_id_maps(const std::filesystem::path& path, RawRatings raw, co
     return builder::Lines(std::exchange(is_first, false) ? std::move(raw) : read_entries(path, again, pool), space);
   };
   HeldOut built;
-  read_and_build(read, into_rows(users, items, space, built), once, {}, space);
+  read_and_build(read, into_rows(users, items, space, built), once, space);
   return built;
 }
 

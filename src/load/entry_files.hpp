@@ -26,8 +26,9 @@ struct FileRules {
   std::optional<std::uint32_t> first_user = {};
   /// The candidate text layouts. The first one that fits a file replaces the layout in `reading`.
   FileLayouts layouts = {};
-  Log log = {};  ///< Receives a description of how the file was parsed, and warnings about invalid timestamps.
-  bool only_pairs = false;  ///< Whether every user-item pair is used, regardless of its value.
+  Log log = {};               ///< Receives a description of how the file was parsed.
+  bool only_pairs = false;    ///< Whether every user-item pair is used, regardless of its value.
+  bool stores_times = false;  ///< Whether the file has timestamps that a later update or run may need.
 };
 
 using ReadLines = std::function<builder::Lines(const ReadOptions&)>;
@@ -36,17 +37,13 @@ using ReadLines = std::function<builder::Lines(const ReadOptions&)>;
 using BuildLines = std::function<bool(builder::Lines, const DataSpec&, bool stops_at_repeat)>;
 
 /// Reads a file and builds from it. If the rules keep the newest occurrence of a pair, the timestamps for that are read
-/// in a second pass, and only if the file has such duplicates. If they cannot be read, the last line is kept and a
-/// warning is logged. `of_times` receives the warning if the timestamps of `DataSpec::wants_times` are invalid.
-void read_and_build(const ReadLines& read, const BuildLines& build, const FileRules& rules, const Log& of_times,
+/// in a second pass, and only if the file has such duplicates. Timestamps that the result depends on must be valid.
+void read_and_build(const ReadLines& read, const BuildLines& build, const FileRules& rules,
                     const builder::Workspace& space);
 /// Works like `read_and_build` for a test or validation file that is no prepared directory. `other` is as for
 /// `read_lines`.
 void read_held_out_and_build(const std::filesystem::path& path, const BuildLines& build, FileRules rules,
                              builder::Workspace& space, builder::Lines* other = nullptr);
-
-/// Warns that the last line of duplicate pairs is kept instead of the newest, because `error` occurred in a timestamp.
-void warn_of_invalid_timestamps(const Error& error, const Log& log);
 
 /// Logs one line on how a text file was parsed, and the reader's warning if there is one.
 void log_file_layout(const std::filesystem::path& path, const ReadAs& read_as, const Log& log);

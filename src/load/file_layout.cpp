@@ -99,6 +99,7 @@ ReadOptions stored_layout(const Model& model) {
 DataConfig data_config_to_store(DataConfig data, FileFormat format, const ReadAs& read_as) {
   if (format == FileFormat::kAdjacency) data.format = "adjacency";
   if (read_as.item_separator != '\0') data.item_separator = read_as.item_separator;
+  if (data.date_order.empty()) data.date_order = read_as.date_order;
   const bool has_names = read_as.has_header && !has_column_numbers(read_as.columns);
   if (!has_names) return data;
   // An explicit `header = "yes"` is replaced by the column names, because they also identify the header.

@@ -12,6 +12,7 @@
 #include "concerto/base/error.hpp"
 
 #include "compute/row_copies.hpp"
+#include "data/input_lines.hpp"
 #include "load/user_items.hpp"
 #include "table/text/ids.hpp"
 
@@ -77,6 +78,13 @@ SharedRows with_more_rows(const SharedRows& matrix, RowIndex rows, RowIndex colu
   return {{rows, columns, offsets, matrix.rows.columns, matrix.rows.values}, memory};
 }
 
+std::shared_ptr<const InputLines> with_more_rows(const InputLines* lines, RowIndex rows, RowIndex columns) {
+  if (lines == nullptr) return nullptr;
+  auto longer = std::make_shared<InputLines>(*lines);
+  longer->by_user = with_more_rows(lines->by_user, rows, columns);
+  return longer;
+}
+
 UserItems with_more_ids(const UserItems& pairs, const IdMap& before, const Model& model) {
   if (pairs.items.rows == 0) return {};
   std::vector<RowIndex> sources(before.size());
@@ -90,9 +98,11 @@ UserItems with_more_ids(const UserItems& pairs, const IdMap& before, const Model
   moved.items.column_count = model.item_ids.size();
   if (pairs.other_items.size() == 0) return moved;
   moved.other_pairs = gather_rows(pairs.other_pairs.view(), sources);
-  add_pairs(moved, select_columns(moved.other_pairs.view(), match_rows_by_id(pairs.other_items, model.item_ids),
-                                  model.item_ids.size())
-                       .view());
+  std::vector<RowIndex> items = match_rows_by_id(pairs.other_items, model.item_ids);
+  // An item that had a row before has got its pairs already, and later lines may have changed them.
+  std::ranges::replace_if(
+      items, [&pairs](RowIndex item) { return item < pairs.items.column_count; }, kNoRow);
+  add_pairs(moved, select_columns(moved.other_pairs.view(), items, model.item_ids.size()).view());
   return moved;
 }
 

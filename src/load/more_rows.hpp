@@ -38,4 +38,8 @@ void set_updated_users(Model& model, const Model& old, const ChangedRows& change
 /// in `model`.
 [[nodiscard]] UserItems with_more_ids(const UserItems& pairs, const IdMap& before, const Model& model);
 
+/// Returns `lines`, which may be null, with empty rows and columns appended.
+[[nodiscard]] std::shared_ptr<const InputLines> with_more_rows(const InputLines* lines, RowIndex rows,
+                                                               RowIndex columns);
+
 }  // namespace concerto

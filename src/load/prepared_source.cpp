@@ -13,6 +13,8 @@
 #include "concerto/base/error.hpp"
 
 #include "data/build/repeats.hpp"
+#include "load/value_meaning.hpp"
+#include "table/layout/column_names.hpp"
 #include "table/text/times.hpp"
 
 namespace concerto {
@@ -46,13 +48,24 @@ void reject_changed_fixed_settings(const PreparedSource& source, const DataConfi
   for_each_stored_setting(compare, data, source.record.settings, defaults);
 }
 
+/// Returns whether values of 0 or less were dropped as implicit feedback.
+bool has_netted(const DataRecord& record) {
+  return record.counts.returned + record.counts.only_seen > 0;
+}
+
+/// Returns whether the lines of a directory have values of 0 or less.
+bool has_returns(const DataRecord& record) {
+  const std::vector<float>& extremes = record.summary.extremes;
+  return has_netted(record) || record.counts.not_positive > 0 || (!extremes.empty() && extremes.front() <= 0.0F);
+}
+
 /// Returns the description that the matrices of the directory were built with.
 DataSpec stored_spec(const PreparedSource& source) {
   const DataRecord& record = source.record;
   const prepared::Header& header = source.files->header();
   DataSpec spec = dataset_options(record.settings, {.is_implicit = record.is_implicit,
                                                     .use_values = record.use_values,
-                                                    .nets_returns = record.counts.returned > 0,
+                                                    .nets_returns = has_netted(record),
                                                     .keeps_repeats = record.keeps_repeats,
                                                     .keep_times = header.has_times,
                                                     .is_for_any_run = true});
@@ -108,8 +121,9 @@ std::vector<Effect> effects_of(const DataConfig& data, const DataSpec& spec, con
                               ? were_kept && run.names_duplicates
                               : found_duplicate_pairs(record.counts) || record.summary.has_repeats ||
                                     record.dropped() > 0 || ((were_kept || record.keeps_repeats) && header.has_test);
-  const bool has_returns =
-      record.counts.returned > 0 || (!record.summary.extremes.empty() && record.summary.extremes.front() < 0.0F);
+  const bool has_marks = drops_marks(spec, record.read_as) && !spec.is_for_any_run &&
+                         limits_without_marks(record.summary.levels) != limits_without_marks({});
+  const bool lacks_input = source.needs_input_lines(spec) && !record.lacks_lines && !source.has_input_lines();
   const bool skips_lines = (record.has_missing_values && spec.use_values) ||
                            (record.has_undated_lines && spec.key_requiring_times != nullptr);
   const bool has_spare_times = source.has_times() && !header.has_times;
@@ -120,12 +134,14 @@ std::vector<Effect> effects_of(const DataConfig& data, const DataSpec& spec, con
           {"data.event_store", data.event_store},
           {"data.duplicates", may_repeat ? merging_of(spec, run, source) : "",
            run.names_duplicates || (run.use_values && !were_kept)},
-          {"model.values", text_of(has_returns && spec.nets_returns)},
+          {"model.values", text_of(has_returns(record) && spec.nets_returns && header.merging.events.empty())},
           {"data.missing", text_of(skips_lines && !spec.is_for_any_run)},
-          {"data.columns.time", text_of(has_spare_times && (spec.keep_times || spec.wants_times)), run.keep_times},
+          {"data.columns.time", text_of(has_spare_times && (spec.keep_times || spec.wants_times)),
+           run.keep_times || run.is_automatic},
           {"data.min_count", text_of(spec.min_item_entries)},
           {"data.max_value", text_of(spec.max_value.value_or(HUGE_VAL))},
-          {"data.min_value", text_of(spec.min_value.value_or(-HUGE_VAL))},
+          {"data.min_value", text_of(spec.min_value.value_or(-HUGE_VAL), has_marks)},
+          {"output.keep_seen", text_of(lacks_input), false},
           {"data.outliers", text_of(caps_other_values(data, spec, record)), false},
           {"model.repeats", text_of(spec.keeps_repeats && record.dropped() + record.counts.held_out > 0), false}};
 }
@@ -145,7 +161,7 @@ void keep_wanted_lines(const PreparedSource& source, const ReadOptions& options,
     keep_training_part(raw, parts);
   }
   if (!options.keep_times) raw.times = std::vector<std::int64_t>();
-  if (!record.use_values && !record.settings.min_value && !record.settings.max_value &&
+  if (!record.use_values && !has_returns(record) && !record.settings.min_value && !record.settings.max_value &&
       source.files->header().merging.events.empty())
     raw.values = std::vector<float>();
 }
@@ -201,6 +217,20 @@ void PreparedSource::complete_settings(Config& config) const {
   if (is_open("data.split.by")) data.split->by = stored.split->by;
 }
 
+DataSpec PreparedSource::spec_of_run(const DataConfig& data, const DataSpec& rules) const {
+  DataSpec spec = dataset_options(data, rules);
+  spec.has_amounts = data::is_name_of_counts(record.read_as.columns.value);
+  return spec;
+}
+
+bool PreparedSource::needs_input_lines(const DataSpec& run) const {
+  return run.keep_left_out && run.needs_lines(record.has_read_times, has_returns(record));
+}
+
+bool PreparedSource::has_input_lines() const {
+  return files->has_file(std::string(prepared::kInputPart) + ".offsets");
+}
+
 bool PreparedSource::has_times() const {
   return files->header().has_times || (record.has_read_times && !record.is_lossless());
 }
@@ -252,10 +282,8 @@ void PreparedSource::check(const DataConfig& data, const DataSpec& rules, const 
     for (const PreparedPart part : {PreparedPart::kTraining, PreparedPart::kTest})
       require_same_merging(*this, part, data.train, run.duplicates, rules.use_values);
   }
-  if (record.is_implicit && !rules.is_implicit && header.has_values)
-    log.warn(data.train +
-             " was prepared as implicit feedback, but this run takes its values for ratings; if they are not, pass "
-             "--objective implicit");
+  if (rules.nets_returns && record.counts.not_positive > 0 && !record.use_values && record.is_lossless())
+    refuse("model.values", "in which values of 0 or less count as positive; prepare it again");
   if (rules.is_automatic && has_times() && record.settings.splits_test() && data.split && data.split->by == "random")
     log.warn(data.train +
              " has a random test set, so model.auto validates at random and ignores the timestamps; to split by time, "
@@ -281,7 +309,7 @@ std::string PreparedSource::name_with_reason(const DataConfig& data, const DataS
 }
 
 const char* PreparedSource::rebuild_reason(const DataConfig& data, const DataSpec& rules, bool only_needs) const {
-  const DataSpec run = dataset_options(data, rules);
+  const DataSpec run = spec_of_run(data, rules);
   const std::vector<Effect> stored = effects_of(record.settings, stored_spec(*this), run, *this);
   const std::vector<Effect> wanted = effects_of(data, run, run, *this);
   for (std::size_t k = 0; k < wanted.size(); ++k) {
@@ -316,7 +344,7 @@ RawRatings PreparedSource::load_interactions(const std::string& name, const File
   if (rules.reading.need_values && !files->header().has_values)
     throw Error(ErrorCode::kBadInput, "values are required, but the directory was prepared without them", name);
   const bool drops_same = has_filters_of(rules.building) && record.counts.of_rare_items == 0;
-  const bool has_all = record.dropped() > 0 && !record.settings.splits_test() && (rules.only_pairs || drops_same);
+  const bool has_all = !record.is_lossless() && !record.settings.splits_test() && (rules.only_pairs || drops_same);
   if (!has_all && record.counts.only_seen > 0)
     rules.log.warn(name + ": the events of weight 0 do not count as seen here; pass the original file instead");
   ReadOptions options = rules.reading;

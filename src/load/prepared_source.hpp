@@ -42,6 +42,11 @@ struct PreparedSource {
   [[nodiscard]] bool has_times() const;
   /// Returns true if the values come from the original file, and are not just counts of merged duplicates.
   [[nodiscard]] bool has_values() const;
+  /// Returns `dataset_options` for a run on this directory.
+  [[nodiscard]] DataSpec spec_of_run(const DataConfig& data, const DataSpec& rules) const;
+  /// Whether the model of a run should store the `InputLines`, and whether the directory has them.
+  [[nodiscard]] bool needs_input_lines(const DataSpec& run) const;
+  [[nodiscard]] bool has_input_lines() const;
   /// Returns true if the directory was prepared with the same value filters as `options`.
   [[nodiscard]] bool has_filters_of(const DataSpec& options) const;
   /// Returns true if the directory has a test set that came from a separate file, and so is not among the lines.

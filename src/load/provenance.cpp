@@ -69,16 +69,11 @@ void record_training(Provenance& provenance, const DataSource& source, const Dat
   for (const auto& [store, cursor] : source.events) record_event_cursor(provenance, store, cursor);
 }
 
-Provenance provenance_of_update(Provenance provenance, const DataSource& source, const Dataset& all,
-                                const std::string& digest) {
-  constexpr std::size_t kMostInputs = 1000;
+Provenance provenance_of_update(Provenance provenance, const DataSource& source, const Dataset& all) {
   provenance.trained_at = provenance.time_of_training();
   record_training(provenance, source, all);
   provenance.epochs = provenance.epochs.value_or(0);
   ++provenance.updates;
-  std::vector<std::string>& inputs = provenance.update_digests;
-  if (!digest.empty()) inputs.push_back(digest);
-  if (inputs.size() > kMostInputs) inputs.erase(inputs.begin());
   // These describe the model before the update.
   provenance.log_end.reset();
   provenance.failed_run.clear();

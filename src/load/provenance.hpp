@@ -34,9 +34,7 @@ struct DataSource {
 void record_training(Provenance& provenance, const DataSource& source, const Dataset& train);
 
 /// Returns the provenance of an updated model, which counts the update and keeps the time of the last training.
-/// `digest` is the digest of the update's input, or empty.
-[[nodiscard]] Provenance provenance_of_update(Provenance provenance, const DataSource& source, const Dataset& all,
-                                              const std::string& digest);
+[[nodiscard]] Provenance provenance_of_update(Provenance provenance, const DataSource& source, const Dataset& all);
 
 /// Marks a model as changed after training, at SOURCE_DATE_EPOCH or else the current time.
 void record_change(Provenance& provenance);

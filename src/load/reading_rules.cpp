@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <array>
-#include <cctype>
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -58,13 +57,6 @@ bool file_suits_split_by_time(const DataConfig& data) {
   }
 }
 
-bool is_name_of_ratings(std::string column) {
-  std::ranges::transform(column, column.begin(), [](unsigned char letter) { return std::tolower(letter); });
-  return column == "overall" || column == "rate" ||
-         std::ranges::any_of(std::array{"rating", "stars", "score", "grade", "vote"},
-                             [&](const char* word) { return column.find(word) != std::string::npos; });
-}
-
 }  // namespace
 
 bool suits_split_by_time(const RawRatings& lines, const DataConfig& data) {
@@ -80,7 +72,7 @@ DataSpec reading_rules(const ModelConfig& model) {
   rules.need_values = rules.use_values && !model.alpha;
   if (!model.half_life.empty()) rules.half_life_seconds = parse_duration(model.half_life, "model.half_life");
   rules.keep_times = model.uses_times();
-  rules.nets_returns = rules.is_implicit && rules.use_values && !model.alpha;
+  rules.nets_returns = rules.is_implicit && !model.alpha;
   if (model.repeat_weight > 0.0) rules.key_requiring_times = "model.repeat_weight";
   if (model.recency > 0.0) rules.key_requiring_times = "model.recency";
   if (!model.trend.empty()) rules.key_requiring_times = "model.trend";
@@ -110,37 +102,6 @@ DataSpec reading_rules(const Config& config) {
     rules.key_requiring_times = "output.publish_if";
   }
   return rules;
-}
-
-config::ValueKind detect_value_kind(const Config& config) {
-  using config::ValueKind;
-  const bool is_prepared = Dataset::is_prepared(config.data.train);
-  ThreadPool pool(1);
-  const SharedKey key = is_prepared ? AtRestKey::held_or_read(config.security.at_rest_key) : nullptr;
-  const auto source = is_prepared ? std::make_unique<PreparedSource>(config.data.train, pool) : nullptr;
-  ReadOptions options = layout_options(config.data);
-  const ReadAs read_as = source ? source->record.read_as : recognize(config.data.train, options);
-  if (source) {
-    if (!source->has_values()) return ValueKind::kNone;
-    if (source->record.names_objective && !source->record.is_implicit) return ValueKind::kRatings;
-    if (source->files->header().merging.duplicates == Duplicates::kSum) return ValueKind::kAmounts;
-  }
-  const std::string& name = read_as.columns.value;
-  if (!name.empty()) {
-    const bool is_unnamed = !source && read_as.encoding.empty()
-                                ? !read_as.is_parquet
-                                : name.find_first_not_of("0123456789") == std::string::npos;
-    return is_unnamed || is_name_of_ratings(name) ? ValueKind::kRatings : ValueKind::kAmounts;
-  }
-  if (!read_as.columns.user.empty()) return ValueKind::kNone;
-  // Matrix and adjacency files have no columns, so test whether they can be read with values.
-  options.need_values = true;
-  try {
-    (void)recognize(config.data.train, options);
-  } catch (const Error&) {
-    return ValueKind::kNone;
-  }
-  return ValueKind::kRatings;
 }
 
 Config with_data_defaults(Config config, std::optional<bool> has_times) {
@@ -202,6 +163,7 @@ ReadOptions layout_options(const DataConfig& data) {
   options.separator = data.separator;
   options.encoding = data.encoding;
   if (data.item_separator != "auto") options.item_separator = data.item_separator;
+  options.dates.order = data.date_order;
   options.header = choice<HeaderLine>(data.header, std::array{"auto", "yes", "no"}, "data.header");
   options.missing = parse_missing(data.missing);
   return options;

@@ -6,7 +6,6 @@
 
 #include "concerto/config/config.hpp"
 
-#include "config/parsing/value_kind.hpp"
 #include "data/dataset.hpp"
 #include "table/reader.hpp"
 
@@ -17,18 +16,6 @@ namespace concerto {
 [[nodiscard]] DataSpec reading_rules(const ModelConfig& model);
 /// Returns the rules for a training run, which may also need timestamps for `model.auto` and for baselines.
 [[nodiscard]] DataSpec reading_rules(const Config& config);
-
-/// Guesses the kind of values from the beginning of `data.train`. Values in an unnamed column count as ratings. Errors
-/// from `recognize` propagate.
-[[nodiscard]] config::ValueKind detect_value_kind(const Config& config);
-/// Returns a callback that calls `detect_value_kind` and stores the encryption key in `key`. Use it if the key is
-/// needed again later, because a pipe or a prompt supplies it only once.
-[[nodiscard]] inline auto make_value_kind_detector(SharedKey& key) {
-  return [&key](const Config& config) {
-    key = AtRestKey::held_or_read(config.security.at_rest_key);
-    return detect_value_kind(config);
-  };
-}
 
 /// Fills in the `[data]` settings that depend on the data. A prepared directory supplies the settings that it was made
 /// with. With `model.auto`, data with timestamps is split by time unless `data.split.by` is set. For data in memory,

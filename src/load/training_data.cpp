@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <span>
 #include <system_error>
+#include <tuple>
 
 #include <fmt/format.h>
 
@@ -14,6 +15,7 @@
 #include "base/checksum.hpp"
 #include "base/system/pages.hpp"
 #include "data/build/builder.hpp"
+#include "data/local_rows.hpp"
 #include "data/partition.hpp"
 #include "data/prepared/stored_lines.hpp"
 #include "data/times/time_batches.hpp"
@@ -23,8 +25,10 @@
 #include "load/prepared_source.hpp"
 #include "load/user_items.hpp"
 #include "load/value_checks.hpp"
+#include "load/value_meaning.hpp"
 #include "table/bytes/file_source.hpp"
 #include "table/bytes/part_files.hpp"
+#include "table/layout/column_names.hpp"
 #include "table/layout/events.hpp"
 #include "train/metrics/metrics.hpp"
 
@@ -54,6 +58,15 @@ std::uint64_t combined(std::uint64_t first, std::uint64_t second) {
   return checksum(std::as_bytes(std::span(both)));
 }
 
+/// Returns those of `all` times, which may be none, that belong to the entries of `users`.
+std::vector<std::int64_t> times_of_rows(const RowLengths& lengths, std::span<const std::int64_t> all,
+                                        std::span<const RowRange> users) {
+  std::vector<std::int64_t> times;
+  for (const RowRange rows : all.empty() ? users.first(0) : users)
+    times.insert(times.end(), all.data() + lengths.offsets[rows.begin], all.data() + lengths.offsets[rows.end]);
+  return times;
+}
+
 LoadedHeldOut set_in_memory(std::optional<HeldOut> entries) {
   return entries ? LoadedHeldOut(std::make_shared<HeldOut>(*std::move(entries))) : LoadedHeldOut();
 }
@@ -73,7 +86,7 @@ LoadedHeldOut stored_set(const Loader& loader, const PreparedSource& source, con
 /// With `train`, this also counts the pairs that are in both.
 PreparedTestFacts facts_of_set(const LoadedHeldOut& set, const Dataset* train = nullptr) {
   PreparedTestFacts facts;
-  if (set.whole) facts = {0, 0, 0, 0, set.whole->user_ids, set.whole->item_ids, set.whole->not_positive};
+  if (set.whole) facts = {0, 0, 0, set.whole->user_ids, set.whole->item_ids};
   if (set.whole && train == nullptr) prepared::count_held_out(set.whole->known.view(), nullptr, facts);
   if (const RowIndex users = set.facts().users; train != nullptr && users > 0) {
     for (const RowRange batch : cut_batches(users, 8 * (1 + train->entries() / users))) {
@@ -105,6 +118,7 @@ FileRules held_out_rules(const Loader& loader, FileFormat format, const ReadAs& 
   beside.reading.declared_users = beside.reading.declared_items = 0;  // Further ids are unknown, and no error.
   beside.reading.need_values = beside.reading.need_values && (rules.need_values || !is_prepared);
   beside.reading.missing_value = 1.0F;
+  beside.reading.dates.earlier_order = training.date_order;
   beside.building.keep_times = false;
   beside.building.wants_times = rules.is_implicit && rules.wants_times;  // They order the visits of new users.
   return beside;
@@ -172,24 +186,17 @@ void join_validation_file(const Loader& loader, const EventState& events, builde
 void add_stored_times(const Loader& loader, const PreparedDirectory& files, Dataset& train) {
   const DataSpec& rules = loader.rules;
   if (!files.header().has_times || loader.role != LoaderRole::kSingleProcess) return;
-  if (train.is_streamed() && !rules.keep_times) {
-    if (rules.is_automatic)
-      loader.log.warn(
-          "model.auto ignores the timestamps, because the data is streamed from disk; set model.trend to use them");
-    return;
-  }
-  EntryTimes times;
-  const bool are_used = rules.keep_times || rules.is_automatic ||
-                        (rules.wants_times && can_fit_timestamps(train.entries(), loader.budget));
-  if (are_used) times.times = files.times(train.by_user(), std::array{RowRange{0, files.header().users}});
-  if (rules.needs_repeat_times() && are_used) {
-    if (can_fit_timestamps(files.header().merging.merged, loader.budget)) {
-      for_each_repeat(train, &files, std::array{RowRange{0, files.header().users}},
-                      [&times](const MergedEntry& one) { times.merged.push_back(one); });
-    } else {
-      loader.log.warn("the data exceeds the memory, so only the latest time of each repeated pair is used");
-    }
-  }
+  const bool is_needed = rules.keep_times || rules.is_automatic;
+  const bool is_wanted = rules.wants_times || (rules.keep_left_out && rules.use_values);
+  if (!is_needed && (!is_wanted || train.is_streamed() || !can_fit_timestamps(train.entries(), loader.budget))) return;
+  const std::array users{RowRange{0, files.header().users}};
+  const EntryIndex repeats = rules.needs_repeat_times() ? files.header().merging.merged : 0;
+  require_loading_memory(train.entries() * sizeof(std::int64_t) + repeats * sizeof(MergedEntry), loader.budget,
+                         "the timestamps of " + loader.data.train);
+  EntryTimes times{files.times(train.by_user(), users), {}};
+  times.merged.reserve(repeats);
+  if (repeats > 0)
+    for_each_repeat(train, &files, users, [&times](const MergedEntry& one) { times.merged.push_back(one); });
   train.set_times(std::move(times));
 }
 
@@ -206,8 +213,6 @@ void survey_stored(const Loader& loader, LoadedData& loaded) {
   if (summary.has_dominant_user()) summary.busiest_user = train.users().text(summary.busiest_row);
   summary.set_latest_time(data::TimeBatches::from_span(train.times().times).sample());
   loaded.test_facts = facts_of_set(loaded.test);
-  loaded.counts.not_positive =
-      static_cast<EntryIndex>(std::ranges::count_if(rows.values, [](float value) { return value <= 0.0F; }));
   if (rows.values.empty() || !loader.rules.use_values || !loader.data.events.empty()) return;
   log_outliers(rows, train.users(), train.items(), dataset_options(loader.data, loader.rules), loader.data.train,
                R"(prepare the data again to cap outliers, or set data.outliers = "keep")", loader.log);
@@ -236,6 +241,12 @@ LoadedData take_stored(const Loader& loader, const PreparedSource& source, bool 
     if (!loaded.stored && files.has_file(prepared::kLeftOutLines))
       loaded.unknown_left_out = prepared::open_lines(files, prepared::kLeftOutLines).read_all();
   }
+  const DataSpec spec = source.spec_of_run(loader.data, loader.rules);
+  const bool has_room = !streams && can_fit_timestamps(loaded.train.entries(), {loader.budget.configured_bytes});
+  const bool needs_lines = source.needs_input_lines(spec);
+  if (needs_lines && has_room && source.has_input_lines()) loaded.stored_input = source.files;
+  loaded.lacks_input = !source.record.read_as.columns.time.empty() && spec.updates_need_times() &&
+                       (needs_lines ? !loaded.stored_input : !has_room || !files.header().has_times);
   if (!expects_cold_ids(loader.data)) loaded.counts.filtered_items.clear();
   if (source.record.use_values && !loader.rules.use_values) {
     loaded.train.ignore_values();
@@ -280,7 +291,8 @@ void check_held_out_ratings(const Loader& loader, const std::string& file, const
 }
 
 /// Adds the validation file and checks everything. A training set that is not in memory comes with its `digest`.
-LoadedData completed_data(const Loader& loader, LoadedData loaded, std::optional<std::uint64_t> digest = {}) {
+LoadedData completed_data(Loader loader, LoadedData loaded, std::optional<std::uint64_t> digest = {}) {
+  loaded.complete_limits(loader.data);
   const DataConfig& data = loader.data;
   // A directory without its lines does not store its test pairs as seen.
   if (loader.rules.hides_held_out() && loaded.test.is_there() && Dataset::is_prepared(data.train) &&
@@ -311,18 +323,6 @@ LoadedData completed_data(const Loader& loader, LoadedData loaded, std::optional
   return loaded;
 }
 
-/// Returns true if the run can use timestamps and `data.train` has them. Throws Error{kBadInput} if they are required
-/// but missing.
-bool has_usable_times(const DataConfig& data, const DataSpec& rules) {
-  if (!rules.wants_times && rules.key_requiring_times == nullptr) return false;
-  const bool has_times = !recognize(data.train, read_options(data, rules)).columns.time.empty();
-  if (has_times || rules.key_requiring_times == nullptr) return has_times;
-  throw Error(ErrorCode::kBadInput,
-              fmt::format("timestamps are required, but no timestamp column was found in {}; set data.columns.time",
-                          data.train),
-              rules.key_requiring_times);
-}
-
 /// Returns the path of the test set, or an empty string if the test set is split from the training data or there is
 /// none.
 std::string test_file_of(const DataConfig& data, const PreparedSource* source) {
@@ -337,35 +337,43 @@ void complete_directory(const DataRecord& record, prepared::Writer& writer) {
   if (record.is_lossless()) writer.discard(prepared::kSourceLines);
   const std::string bytes = encode_record(record);
   writer.file(prepared::kRecordName).append(0, std::as_bytes(std::span(bytes)));
+  if (const std::string& order = record.read_as.date_order; !order.empty())
+    writer.file(prepared::kDateOrderName).append(0, std::as_bytes(std::span(order)));
   writer.file(prepared::kPairsName).append(0, std::as_bytes(std::span(record.pairs.lowest)));
 }
 
 /// Takes data.train, or other lines in its place, through the builder.
 class Building {
  public:
-  Building(const Loader& loader, std::optional<RawRatings> lines, builder::Workspace& space,
-           const builder::Destination* to)
-      : loader_(loader), lines_(std::move(lines)), space_(space), to_(to) {
-    if (!lines_ && Dataset::is_prepared(data_.train)) source_.emplace(data_.train, *loader.pool);
+  Building(Loader loader, std::optional<RawRatings> lines, builder::Workspace& space, const builder::Destination* to)
+      : loader_(std::move(loader)), lines_(std::move(lines)), space_(space), to_(to) {
+    if (!lines_ && Dataset::is_prepared(data_.train)) source_.emplace(data_.train, *loader_.pool);
     test_ = test_file_of(data_, source_ ? &*source_ : nullptr);
   }
 
   [[nodiscard]] LoadedData run() && {
-    const bool has_times = lines_ || (source_ ? source_->has_times() : has_usable_times(data_, rules_));
+    const ReadAs found = lines_    ? lines_->read_as
+                         : source_ ? source_->record.read_as
+                                   : recognize(data_.train, read_options(data_, rules_));
+    const bool has_times = lines_ || (source_ ? source_->has_times() : !found.columns.time.empty());
+    if (!has_times && !source_ && rules_.key_requiring_times != nullptr)
+      throw Error(ErrorCode::kBadInput,
+                  fmt::format("timestamps are required, but no timestamp column was found in {}; set data.columns.time",
+                              data_.train),
+                  rules_.key_requiring_times);
     const EntryIndex entries = lines_ ? 0 : source_ ? source_->line_count() : estimate_entries(data_.train);
-    const FileRules how = training_rules(has_times, entries);
+    how_ = training_rules(found, has_times, entries);
     team_.run_together([&] {
       if (!lines_) begin(has_times, entries);
       if (team_.index() == 0 && !data_.event_store.empty()) read_events();
     });
-    describing_ = source_ ? Log() : how.log;
+    describing_ = source_ ? Log() : how_.log;
 
-    read_and_build(std::bind_front(&Building::read, this), std::bind_front(&Building::build, this), how, how.log,
-                   space_);
-    loaded_.merging = {how.building.duplicates, loaded_.counts.merged_duplicates, data_.events};
+    read_and_build(std::bind_front(&Building::read, this), std::bind_front(&Building::build, this), how_, space_);
+    loaded_.merging = {how_.building.duplicates, loaded_.counts.merged_duplicates, data_.events};
     if (to_ == nullptr && !test_.empty())
       loaded_.test = read_held_out_file(loader_, test_, loaded_, loaded_.test_facts, loaded_.test_visits);
-    restore_source_counts();
+
     return std::move(loaded_);
   }
 
@@ -374,7 +382,7 @@ class Building {
       "to share this work, use several files, uncompressed CSV in UTF-8, or Parquet with several row groups";
 
   /// Returns the rules for reading the training lines, and notes them in the record, as well as later warnings.
-  [[nodiscard]] FileRules training_rules(bool has_times, EntryIndex entries) {
+  [[nodiscard]] FileRules training_rules(const ReadAs& found, bool has_times, EntryIndex entries) {
     if (source_) source_->check(data_, rules_, log_);
     loaded_.settings = data_;
     loaded_.is_implicit = rules_.is_implicit;
@@ -385,10 +393,16 @@ class Building {
     how.log = Log([this](LogLevel level, const std::string& line) {
       level == LogLevel::kWarning ? log_.warn(loaded_.reading_warnings.emplace_back(line)) : log_.info(line);
     });
-    how.building.wants_times = rules_.wants_times && has_times &&
-                               (rules_.is_automatic || rules_.is_for_any_run ||
-                                !team_.any(!can_fit_timestamps(entries, {loader_.budget.configured_bytes})));
-    how.building.keeps_places = to_ != nullptr;
+    DataSpec& spec = how.building;
+    const bool has_room = rules_.is_automatic || rules_.is_for_any_run ||
+                          !team_.any(!can_fit_timestamps(entries, {loader_.budget.configured_bytes}));
+    spec.wants_times = rules_.wants_times && has_times && has_room;
+    spec.has_amounts = data::is_name_of_counts(found.columns.value);
+    spec.is_updatable = rules_.keep_left_out && has_room;
+    const bool should_store_times = has_times && (rules_.is_for_any_run || spec.updates_need_times());
+    how.stores_times = should_store_times && spec.is_updatable;
+    loaded_.lacks_input = should_store_times && !has_room;
+    spec.keeps_places = to_ != nullptr && (rules_.is_for_any_run || rules_.keep_times || spec.wants_times);
     how.reading.keep_times =
         lines_ || (source_ && has_times && source_->record.lacks_lines);  // These are built in one attempt.
     if (!source_) return how;
@@ -406,7 +420,7 @@ class Building {
     if (!space_.is_limited()) {
       std::uint64_t bytes = source_ ? kBytesOfStoredLine * entries
                                     : predict_loading_bytes(data_.train, rules_.use_values, data_.users + data_.items);
-      if (has_times && (source_ || rules_.key_requiring_times != nullptr || rules_.is_automatic))
+      if (has_times && (source_ || rules_.key_requiring_times != nullptr || rules_.is_automatic || how_.stores_times))
         bytes += kBytesOfAge * entries;
       if (loader_.joins_validation_file()) bytes += predict_loading_bytes(data_.validation_file, rules_.use_values, 0);
       if (to_ != nullptr && !test_.empty()) bytes += predict_part_bytes(test_, rules_.use_values);
@@ -436,6 +450,21 @@ class Building {
     return builder::read_lines(source_->lines(options, team_.share()), space_);
   }
 
+  /// Sets the limits that drop the marks for "not rated", also from held-out files and from later updates.
+  void drop_marks(const ValueLevels& levels) {
+    DataSpec& spec = how_.building;
+    std::tie(spec.min_value, spec.max_value) = limits_without_marks(levels);
+    loaded_.settings.min_value = spec.min_value;
+    loaded_.settings.max_value = spec.max_value;
+    loaded_.complete_limits(loader_.data);
+    for (const auto& [value, count] : levels) {
+      if (spec.accepts(value)) continue;
+      log_.info(fmt::format(
+          R"({} ratings of {:g} mean "not rated", so they only count as seen; to fit them, pass --{}-value {:g})",
+          count, value, spec.is_too_low(value) ? "min" : "max", spec.is_too_low(value) ? value : 2 * value));
+    }
+  }
+
   /// Returns the training lines, followed by the events of the store and a validation file that is trained on.
   [[nodiscard]] builder::Lines read(const ReadOptions& options) {
     constexpr double kUnevenShare = 1.8;
@@ -452,6 +481,7 @@ class Building {
     loaded_.shape_users = about.shape_users;
     loaded_.shape_items = about.shape_items;
     loaded_.has_read_times = team_.any(file.entries.times.exists());
+    if (drops_marks(how_.building, about.read_as)) drop_marks(count_levels(file.entries.values, team_));
     if (!data_.event_store.empty()) add_interactions(file, events_, space_);
     if (loader_.joins_validation_file()) join_validation_file(loader_, events_.state, file, space_);
     end_if_stopped(loader_.stop);
@@ -483,14 +513,6 @@ class Building {
       read_into(data_.validation_file, inputs.validation);
   }
 
-  /// Takes the counts that only the original file could show from the directory that supplies the lines.
-  void restore_source_counts() {
-    if (!source_) return;
-    if (!source_->record.use_values) loaded_.counts.not_positive = source_->record.counts.not_positive;
-    if (is_same_directory(test_, data_.train))
-      loaded_.test_facts.not_positive = source_->record.test_facts.not_positive;
-  }
-
   [[nodiscard]] bool build(builder::Lines file, const DataSpec& spec, bool stops_at_repeat) {
     builder::Inputs inputs{std::move(file)};
     std::optional<builder::Destination> to;
@@ -499,7 +521,7 @@ class Building {
       to = *to_;
       to->complete = [this](const prepared::BuildResults& results, prepared::Writer& writer) {
         static_cast<prepared::BuildResults&>(loaded_) = results;
-        restore_source_counts();
+
         complete_directory(loaded_, writer);
       };
     }
@@ -512,10 +534,11 @@ class Building {
     loaded_.validation = set_in_memory(std::move(built->validation));
     if (built->left_out) loaded_.left_out.push_back(set_in_memory(std::move(built->left_out)));
     loaded_.unknown_left_out = std::move(built->unknown_left_out);
+    loaded_.input = std::move(built->input);
     return true;
   }
 
-  const Loader& loader_;
+  Loader loader_;  ///< A copy, because the data may add limits to its settings.
   const DataConfig& data_ = loader_.data;
   const DataSpec& rules_ = loader_.rules;
   const Log& log_ = loader_.log;
@@ -525,6 +548,7 @@ class Building {
   const builder::Destination* to_;
   std::optional<PreparedSource> source_;
   std::string test_;
+  FileRules how_;
   StoredInteractions events_;
   Log describing_;  ///< Receives the layout of the training file, when that is first read.
   bool has_described_held_out_ = false;
@@ -594,6 +618,24 @@ UserItems LoadedData::left_out_pairs(const IdMap& users, const IdMap& items, con
   return all;
 }
 
+std::optional<InputLines> LoadedData::input_lines(const data::OwnUsers& own) const {
+  if (input && !own.owns_all_users()) {
+    const CompressedRows& all = input->by_user.rows;
+    const std::vector<RowRange> users = own.rows(all.rows);
+    return InputLines(local_rows(all, users), times_of_rows(all, input->times, users),
+                      own.team.index() == 0 ? input->others : RawRatings());
+  }
+  if (!stored_input) return input;
+  const PreparedDirectory::Matrix all = stored_input->part(prepared::kInputPart);
+  const std::vector<RowRange> users = own.rows(all.lengths.rows);
+  CompressedMatrix rows = stored_input->local_rows(all, users, true);
+  const bool has_times = stored_input->has_file(all.name + ".times");
+  const bool has_others = own.team.index() == 0 && stored_input->has_file(prepared::kInputLines);
+  return InputLines(std::move(rows),
+                    has_times ? stored_input->times(all.lengths, users, all.name) : std::vector<std::int64_t>(),
+                    has_others ? prepared::open_lines(*stored_input, prepared::kInputLines).read_all() : RawRatings());
+}
+
 SharedRows own_rows(const Dataset& train, const data::OwnUsers& own) {
   if (own.owns_all_users()) return train.all_by_user();
   return SharedRows(train.local_rows(Side::kUsers, own.rows(train.lengths(Side::kUsers).rows)));
@@ -603,12 +645,7 @@ std::vector<std::int64_t> times_of_users(const Dataset& train, const PreparedDir
                                          std::span<const RowRange> users) {
   const RowLengths lengths = train.lengths(Side::kUsers);
   if (stored != nullptr && stored->header().has_times) return stored->times(lengths, users);
-  std::vector<std::int64_t> times;
-  for (const RowRange rows : train.times().empty() ? std::span<const RowRange>() : users) {
-    const std::int64_t* const all = train.times().times.data();
-    times.insert(times.end(), all + lengths.offsets[rows.begin], all + lengths.offsets[rows.end]);
-  }
-  return times;
+  return times_of_rows(lengths, train.times().times, users);
 }
 
 void for_each_repeat(const Dataset& train, const PreparedDirectory* stored, std::span<const RowRange> users,
@@ -665,6 +702,8 @@ LoadedData Loader::load_prepared_for_job(const PreparedSource& source) const {
 void log_reading(const ReadAs& read_as, const Log& log) {
   const std::string text = describe(read_as);
   if (!text.empty()) log.info("read as: " + text);
+
+  if (!read_as.warning.empty()) log.warn(read_as.warning);
 }
 
 bool can_fit_timestamps(EntryIndex entries, const MemoryBudget& budget) {

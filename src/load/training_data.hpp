@@ -16,6 +16,7 @@
 #include "concerto/model/model.hpp"
 
 #include "data/build/repeats.hpp"
+#include "data/input_lines.hpp"
 #include "data/own_users.hpp"
 #include "load/data_record.hpp"
 #include "load/entry_files.hpp"
@@ -64,6 +65,11 @@ struct LoadedData : DataRecord {
   /// may have no row are in `unknown_left_out`.
   std::vector<LoadedHeldOut> left_out;
   RawRatings unknown_left_out;
+  /// The lines that an update will need, in memory or in a prepared directory. See `input_lines`.
+  std::optional<InputLines> input;
+  std::shared_ptr<const PreparedDirectory> stored_input;
+  /// Whether an update would need the lines or their times, but memory was short or the directory has none.
+  bool lacks_input = false;
   /// The fingerprints that the workers of a distributed job compare. On a worker, the first element covers `data.train`
   /// and the sets split from it.
   std::vector<DataPart> parts;
@@ -83,6 +89,9 @@ struct LoadedData : DataRecord {
   /// `items`. This is a collective. Only the team's first worker needs the user ids, and its result also includes the
   /// users who have no row.
   [[nodiscard]] UserItems left_out_pairs(const IdMap& users, const IdMap& items, const data::OwnUsers& own = {}) const;
+  /// Returns the input lines of the users in `own`, if they are kept. The first worker also gets the lines without
+  /// rows.
+  [[nodiscard]] std::optional<InputLines> input_lines(const data::OwnUsers& own) const;
 };
 
 /// Returns the training interactions of the users in `own`. The result may refer to `train`.

@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "data/input_lines.hpp"
 #include "data/partition.hpp"
 #include "model/adjustments.hpp"
 #include "model/model_files.hpp"
@@ -95,6 +96,12 @@ void add_seen_files(const Model& model, const data::OwnUsers& own, FileWritePlan
   lister.add_numbers(kSeenValues, trained, runs, trained.values);
   lister.add_numbers(kSeenTimes, trained, runs, *adjustments_of(model).seconds);
   lister.add_numbers(kOwnCounts, trained, runs, adjustments_of(model).own_counts.rows.values);
+  if (const std::shared_ptr<const InputLines>& input = model.seen->lines) {
+    const CompressedRows& lines = input->by_user.rows;
+    const std::vector<data::OwnedRowRange> runs_of_lines = lister.add_matrix(kLines, lines, rows, users);
+    lister.add_numbers(kLineValues, lines, runs_of_lines, lines.values);
+    lister.add_numbers(kLineTimes, lines, runs_of_lines, input->times);
+  }
   const UserItems& untrained = model.seen->untrained;
   if (untrained.items.offsets.empty()) return;
   const RowIndex others = own.team.max(untrained.other_users.size());

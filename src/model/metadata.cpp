@@ -35,7 +35,9 @@ void for_each_provenance_field(auto& provenance, const auto& visit) {
   visit("epochs", provenance.epochs);
   visit("trained_at", provenance.trained_at);
   visit("updates", provenance.updates);
-  visit("update_digests", provenance.update_digests);
+  visit("merged_until", provenance.merged_until);
+  visit("value_caps", provenance.value_caps);
+  visit("sum_caps", provenance.sum_caps);
   visit("removed", provenance.removed);
   visit("event_positions", provenance.event_positions);
   visit("event_stamps", provenance.event_stamps);

@@ -44,9 +44,14 @@ inline constexpr std::string_view kSeenValues = "seen_trained_values.bin";
 inline constexpr std::string_view kSeenUsers = "seen_untrained_users.bin";
 inline constexpr MatrixNames kSeenOther{"seen_other_offsets.bin", "seen_other_items.bin"};
 inline constexpr std::string_view kSeenOtherIds = "seen_other_item_ids.bin";
-inline constexpr std::array kSeenFiles = {kSeenTrained.offsets,   kSeenTrained.items,   kSeenValues,
-                                          kSeenUntrained.offsets, kSeenUntrained.items, kSeenUsers,
-                                          kSeenOther.offsets,     kSeenOther.items,     kSeenOtherIds};
+inline constexpr MatrixNames kLines{"seen_lines_offsets.bin", "seen_lines_items.bin"};
+inline constexpr std::string_view kLineValues = "seen_lines_values.bin";
+inline constexpr std::string_view kLineTimes = "seen_lines_times.bin";
+inline constexpr std::string_view kOtherLines = "seen_lines_others.bin";
+inline constexpr std::array kSeenFiles = {
+    kSeenTrained.offsets, kSeenTrained.items, kSeenValues,   kSeenUntrained.offsets, kSeenUntrained.items, kSeenUsers,
+    kSeenOther.offsets,   kSeenOther.items,   kSeenOtherIds, kLines.offsets,         kLines.items,         kLineValues,
+    kLineTimes,           kOtherLines};
 
 /// The optional files of Adjustments.
 inline constexpr std::string_view kAdjustments = "adjustments.bin";
@@ -76,6 +81,11 @@ inline constexpr std::array kModelFiles = {kUserFiles.factors,
                                            kSeenOther.offsets,
                                            kSeenOther.items,
                                            kSeenOtherIds,
+                                           kLines.offsets,
+                                           kLines.items,
+                                           kLineValues,
+                                           kLineTimes,
+                                           kOtherLines,
                                            kAdjustments,
                                            kTrainedUsers,
                                            kSeenTimes,

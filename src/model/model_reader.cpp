@@ -15,6 +15,8 @@
 
 #include "base/checksum.hpp"
 #include "base/system/pages.hpp"
+#include "data/input_lines.hpp"
+#include "data/prepared/stored_lines.hpp"
 #include "io/encryption/stored_file.hpp"
 #include "io/storage/listing_cache.hpp"
 #include "io/storage/readership.hpp"
@@ -110,6 +112,7 @@ class ModelReader::Impl {
     if (part == SeenPart::kNone || manifest_.seen_files.empty()) return nullptr;
     auto seen = std::make_shared<SeenItems>();
     seen->trained = read_seen_trained(part == SeenPart::kPairsAndValues);
+    if (part == SeenPart::kPairsAndValues && files_.contains(model::kLines.offsets)) seen->lines = read_input_lines();
     UserItems& untrained = seen->untrained;
     const auto read_ids = [this](std::string_view name) {
       return files_.contains(name) ? IdMap::deserialize(read_array<std::byte>(name), (folder_ / name).string())
@@ -174,8 +177,10 @@ class ModelReader::Impl {
       if (is_loaded) bytes += file.bytes;
     }
     for (const model::FileRecord& file : manifest_.seen_files) {
-      const bool is_mapped = uses_mmap_ && !key_ && file.name.starts_with("seen_trained");
-      if (!is_mapped && part >= (file.name == model::kSeenValues ? SeenPart::kPairsAndValues : SeenPart::kPairs))
+      const bool is_of_lines = file.name.starts_with("seen_lines");
+      const bool is_mapped = uses_mmap_ && !key_ && (file.name.starts_with("seen_trained") || is_of_lines);
+      if (!is_mapped &&
+          part >= (file.name == model::kSeenValues || is_of_lines ? SeenPart::kPairsAndValues : SeenPart::kPairs))
         bytes += file.bytes;
     }
     return bytes;
@@ -289,20 +294,37 @@ class ModelReader::Impl {
     return {reinterpret_cast<const Number*>(bytes.data()), bytes.size() / sizeof(Number)};
   }
 
+  /// Reads a matrix by user, with the values in the file `values` if there is one. `contents` keeps it alive.
+  [[nodiscard]] CompressedRows read_rows(const model::MatrixNames& names, std::string_view values, RowIndex users,
+                                         std::vector<MappedFile>& contents) const {
+    CompressedRows rows{users, manifest_.items, load_array_view<EntryIndex>(names.offsets, contents),
+                        load_array_view<RowIndex>(names.items, contents), load_array_view<float>(values, contents)};
+    check_seen(rows, names, users);
+    if (!rows.values.empty() && (rows.values.size() != rows.columns.size() || !model::all_finite(rows.values)))
+      throw_corrupt(values, "file does not have a finite value for each interaction");
+    for (const MappedFile& file : contents) drop_file_pages(file.bytes());
+    return rows;
+  }
+
   [[nodiscard]] SharedRows read_seen_trained(bool with_values) const {
     const auto contents = std::make_shared<std::vector<MappedFile>>();
-    CompressedRows rows{manifest_.users,
-                        manifest_.items,
-                        load_array_view<EntryIndex>(model::kSeenTrained.offsets, *contents),
-                        load_array_view<RowIndex>(model::kSeenTrained.items, *contents),
-                        {}};
-    check_seen(rows, model::kSeenTrained, manifest_.users);
-    if (with_values) rows.values = load_array_view<float>(model::kSeenValues, *contents);
-    if (!rows.values.empty() && (rows.values.size() != rows.columns.size() || !model::all_finite(rows.values))) {
-      throw_corrupt(model::kSeenValues, "file does not have a finite value for each interaction");
-    }
-    for (const MappedFile& file : *contents) drop_file_pages(file.bytes());
-    return {rows, contents};
+    return {read_rows(model::kSeenTrained, with_values ? model::kSeenValues : "", manifest_.users, *contents),
+            contents};
+  }
+
+  [[nodiscard]] std::shared_ptr<const InputLines> read_input_lines() const {
+    const auto contents = std::make_shared<std::vector<MappedFile>>();
+    auto lines = std::make_shared<InputLines>();
+    lines->times = load_array_view<std::int64_t>(model::kLineTimes, *contents);
+    lines->by_user = {read_rows(model::kLines, model::kLineValues, manifest_.users, *contents), contents};
+    if (!lines->times.empty() && lines->times.size() != lines->by_user.rows.entries())
+      throw_corrupt(model::kLineTimes, "file does not have a time for each line");
+    if (!files_.contains(model::kOtherLines)) return lines;
+    const auto others = std::make_shared<const MappedFile>(read_content(model::kOtherLines));
+    lines->others =
+        prepared::open_lines(PreparedDirectory::BlockReader::of(others), 0, (folder_ / model::kOtherLines).string())
+            .read_all();
+    return lines;
   }
 
   /// Checks all invariants that code relies on in a matrix of seen items.

@@ -13,7 +13,9 @@
 #include "base/checksum.hpp"
 #include "base/system/pages.hpp"
 #include "base/thread_pool.hpp"
+#include "data/input_lines.hpp"
 #include "data/partition.hpp"
+#include "data/prepared/stored_lines.hpp"
 #include "io/encryption/stored_file.hpp"
 #include "io/storage/remote_directory.hpp"
 #include "io/storage/requests.hpp"
@@ -111,6 +113,12 @@ std::vector<FileRecord> write_seen(const RemainingFiles& out, const SeenItems& s
     out.add_ids(files, model::kSeenOtherIds, seen.untrained.other_items);
     write(model::kSeenOther, seen.untrained.other_pairs.view());
   }
+  if (!seen.lines) return files;
+  write(model::kLines, seen.lines->by_user.rows);
+  out.add_numbers(files, model::kLineValues, seen.lines->by_user.rows.values);
+  out.add_numbers(files, model::kLineTimes, seen.lines->times);
+  if (seen.lines->others.size() > 0)
+    out.add(files, model::kOtherLines, [&](const auto& sink) { prepared::write_lines(seen.lines->others, sink); });
   return files;
 }
 

@@ -112,7 +112,8 @@ void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::
   if (!model.seen) return;
   model.seen = std::make_shared<const SeenItems>(
       SeenItems{with_more_rows(model.seen->trained, model.user_ids.size(), model.item_ids.size()),
-                with_more_ids(model.seen->untrained, users_before, model)});
+                with_more_ids(model.seen->untrained, users_before, model),
+                with_more_rows(model.seen->lines.get(), model.user_ids.size(), model.item_ids.size())});
 }
 
 FeatureTable read_model_features(const Model& model, Side side, const std::filesystem::path& path, const Log& log,

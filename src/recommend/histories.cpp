@@ -17,7 +17,6 @@
 #include "load/provenance.hpp"
 #include "load/reading_rules.hpp"
 #include "load/user_items.hpp"
-#include "load/value_checks.hpp"
 #include "model/adjustments.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/own_counts.hpp"
@@ -72,17 +71,17 @@ CompressedMatrix counts_of_histories(std::vector<data::DatedPair> dated, const C
   return counts;
 }
 
-/// `build` puts the interactions into the rows of `ids`. Errors name `where`.
+/// `build` puts the interactions into the rows of `ids`.
 template <class Build>
-FoldedUsers users_with(IdMap ids, const RawRatings& raw, const DataSpec& rules, const Model& model,
-                       const std::string& where, ThreadPool& pool, const Build& build) {
+FoldedUsers users_with(IdMap ids, const RawRatings& raw, const DataSpec& rules, const Model& model, ThreadPool& pool,
+                       const Build& build) {
   FoldedUsers users;
   users.ids = std::move(ids);
   users.outliers = outliers_among(raw, rules, model);
   const bool shows_events = !rules.keeps_repeats && !raw.values.empty() && rules.shows_events();
   if (rules.keeps_repeats || shows_events) {
     users.hidden = rejected_pairs(raw, rules, users.ids, model.item_ids, pool);
-  } else if (rules.filters_values() || has_negative_returns(raw.values, rules)) {
+  } else if (rules.filters_values() || has_returns_or_zeros(raw.values, rules)) {
     users.hidden = map_pairs_to_rows(raw, users.ids, model.item_ids, pool).known;
   }
   const double recency = raw.times.empty() ? 0.0 : adjustments_of(model).recency;
@@ -90,7 +89,7 @@ FoldedUsers users_with(IdMap ids, const RawRatings& raw, const DataSpec& rules, 
   const std::optional<data::RepeatCountRule> days = day_counting_of(model);
   if (recency > 0.0 || days) dated = data::dated_pairs(raw, users.ids, model.item_ids, rules, data::kUndated, pool);
   HeldOut entries = build(users.ids);
-  require_weights(entries.known.view(), model.objective, where);
+
   users.seen = std::move(entries.known);
   users.item_ids = entries.item_ids;
   if (rules.keeps_repeats && !rules.hides_rejected())
@@ -119,7 +118,7 @@ IdMap users_to_fold_in(const Model& model, const RawRatings& raw, bool only_unkn
 
 FoldedUsers users_in_memory(IdMap users, const Model& model, const RawRatings& entries, ThreadPool& pool) {
   const DataSpec rules = history_rules(model, entries);
-  return users_with(std::move(users), entries, rules, model, "histories", pool,
+  return users_with(std::move(users), entries, rules, model, pool,
                     [&](const IdMap& ids) { return build_held_out(entries, ids, model.item_ids, rules, pool); });
 }
 
@@ -148,7 +147,7 @@ FileRules of_pairs(FileRules rules) {
   rules.reading.need_values = false;
   rules.reading.may_lack_values = true;
   rules.building.accept_all_values();
-  rules.building.by_time = false;
+  rules.building.by_time = rules.building.nets_returns = false;
   rules.only_pairs = true;
   return rules;
 }
@@ -182,7 +181,7 @@ DataSpec entry_rules(const Model& model, std::optional<double> min_value) {
   rules.min_value = min_value ? min_value : model.config->data.min_value;
   rules.max_value = model.config->data.max_value;
   rules.keeps_repeats = recommends_repeats(model);
-  rules.nets_returns = rules.use_values && !has_meaning(-1.0F, model.objective);
+  rules.nets_returns = !has_meaning(-1.0F, model.objective);
   rules.events = model.config->data.events;
   return rules;
 }
@@ -195,7 +194,8 @@ FileRules file_rules(const Model& model, const DataConfig& layout, const std::ve
   if (layout.missing.empty()) {
     rules.reading.missing = parse_missing(model.config->data.missing);
   }
-  if (const double end = history_end_time(model).seconds; end > data::kUndated) rules.reading.end_of_log = end;
+  if (const double end = history_end_time(model).seconds; end > data::kUndated) rules.reading.dates.end_of_log = end;
+  rules.reading.dates.earlier_order = model.config->data.date_order;
   rules.reading.expects_adjacency = model.config->data.format == "adjacency";
   rules.reading.need_values = !model.objective.is_implicit() || min_value.has_value();
   rules.building = entry_rules(model, min_value);
@@ -205,7 +205,7 @@ FileRules file_rules(const Model& model, const DataConfig& layout, const std::ve
   rules.reading.events = EventWeights(given.events);
   rules.layouts = FileLayouts(given, model, files);
   rules.reading.may_lack_values = model.values_ignored && !rules.building.filters_values();
-  if (rules.reading.may_lack_values) log_ignored_weights(layout, R"(train with model.values = "weight")", log);
+
   if (model.user_ids.kind() == IdKind::kIndex) rules.first_user = model.user_ids.base();
   return rules;
 }
@@ -244,9 +244,8 @@ FoldedUsers fold_in_file(const Model& model, const std::filesystem::path& histor
   const auto build = [&](const IdMap& ids) {
     return build_with_id_maps(history, std::move(raw), ids, model.item_ids, rules, pool);
   };
-  return with_factors(
-      users_with(users_to_fold_in(model, raw, only_unknown), raw, rules.building, model, history.string(), pool, build),
-      model, backend);
+  return with_factors(users_with(users_to_fold_in(model, raw, only_unknown), raw, rules.building, model, pool, build),
+                      model, backend);
 }
 
 Model with_users(Model model, const FoldedUsers& added) {

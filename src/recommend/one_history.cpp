@@ -2,17 +2,17 @@
 #include "recommend/one_history.hpp"
 
 #include <algorithm>
-#include <map>
 #include <numeric>
 #include <utility>
 
 #include "concerto/base/error.hpp"
 
 #include "compute/row_copies.hpp"
+#include "data/build/columns.hpp"
+#include "data/build/repeats.hpp"
 #include "data/times/age_weights.hpp"
 #include "data/times/timeline.hpp"
 #include "load/fitted_settings.hpp"
-#include "load/value_checks.hpp"
 #include "model/adjustments.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
@@ -43,6 +43,16 @@ std::vector<float> age_weights_of(const Model& model, const std::vector<std::int
 }
 
 }  // namespace
+
+std::vector<float> net_values(const DataSpec& rules, Triples lines) {
+  if (!has_returns_or_zeros(lines.values, rules)) return std::move(lines.values);
+  lines.users.resize(lines.items.size());
+  RawRatings raw = builder::as_ratings(std::move(lines));
+  ThreadPool alone(1);
+  const std::vector<Part> parts = apply_value_rules(raw, rules, alone);
+  for (std::size_t k = 0; k < parts.size(); ++k) raw.values[k] = parts[k] == Part::kTrain ? raw.values[k] : 0.0F;
+  return std::move(raw.values);
+}
 
 std::vector<double> gram_without_cold_items(FactorTable items, std::span<const RowIndex> cold_items, Backend& backend) {
   for (const RowIndex item : cold_items) std::ranges::fill(items.row(item), 0.0F);
@@ -76,27 +86,34 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
   std::iota(order.begin(), order.end(), std::size_t{0});
   if (rules.hides_rejected() && !seconds.empty())
     std::ranges::stable_sort(order, {}, [&](std::size_t k) { return seconds[k]; });
-  std::map<RowIndex, float> returned;
+  Triples lines{{}, {}, {}, times};
+  for (const HistoryEntry& entry : history) {
+    const std::optional<RowIndex> item = catalog.find(Side::kItems, entry.item);
+    lines.items.push_back(item.value_or(catalog.ids(Side::kItems).size()));
+    lines.values.push_back(entry.value.value_or(1.0F));
+  }
+  const std::vector<float> net = net_values(rules, lines);
   for (const std::size_t k : order) {
-    auto [id, value, time] = history[k];
+    std::optional<float> value = history[k].value;
     if (value && rules.shows_events()) value = EventWeights::marked(*value, false);  // A history has no event types.
     if (!value && !catalog.model().objective.is_implicit()) {
       throw Error(ErrorCode::kBadInput,
                   R"(this model requires ratings; POST a history whose elements are {"item": ID, "value": NUMBER})");
     }
     const float weight = weights.empty() ? 1.0F : weights[k];
-    const std::optional<RowIndex> item = catalog.find(Side::kItems, id);
-    user.unknown_items += item ? 0 : 1;
-    if (!item) continue;
-    const bool counts = !value || rules.accepts(*value);
-    const bool is_return =
-        counts && rules.nets_returns && rules.duplicates == Duplicates::kSum && value.value_or(0.0F) < 0.0F;
-    if (hides_item(rules, value) || is_return || (!counts && rules.events.empty())) user.items.push_back(*item);
-    if (cancels_dislike(rules, value)) std::erase(user.items, *item);
+    const RowIndex item = lines.items[k];
+    if (item == catalog.ids(Side::kItems).size()) {
+      ++user.unknown_items;
+      continue;
+    }
+    const bool is_accepted = !value || rules.accepts(*value);
+    const bool is_returned = rules.nets_returns && is_accepted && net[k] == 0.0F;
+    const bool counts = is_accepted && !is_returned;
+    if (hides_item(rules, value) || is_returned || (!counts && rules.events.empty())) user.items.push_back(item);
+    if (cancels_dislike(rules, value)) std::erase(user.items, item);
     if (!counts) continue;
-    if (is_return) returned[*item] -= *value;
-    if (value.value_or(1.0F) >= 0.0F) dated.emplace_back(*item, seconds.empty() ? data::kUndated : seconds[k]);
-    entries.emplace_back(*item, weight * (rules.use_values ? value.value_or(1.0F) : 1.0F));
+    if (value.value_or(1.0F) >= 0.0F) dated.emplace_back(item, seconds.empty() ? data::kUndated : seconds[k]);
+    entries.emplace_back(item, weight * (rules.use_values ? net[k] : 1.0F));
   }
   std::ranges::sort(user.items);
   std::ranges::stable_sort(entries, {}, &std::pair<RowIndex, float>::first);
@@ -115,21 +132,13 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
       row.values.back() = rules.duplicates == Duplicates::kSum ? row.values.back() + value : value;
     }
   }
-  for (const auto& [item, quantity] : returned) {
-    constexpr float kRounding = 1e-6F;
-    const auto place = std::ranges::lower_bound(items, item) - items.begin();
-    if (row.values.begin()[place] > kRounding * quantity) continue;
-    items.erase(items.begin() + place);
-    row.values.erase(row.values.begin() + place);
-    std::erase_if(dated, [gone = item](const auto& one) { return one.first == gone; });
-  }
   if (!rules.use_values && weights.empty()) row.values.clear();
   row.rows = 1;
   row.column_count = catalog.ids(Side::kItems).size();
   row.offsets = {0, items.size()};
   if (rules.keeps_repeats && !rules.hides_rejected())
     std::erase_if(user.items, [&items](RowIndex item) { return std::ranges::binary_search(items, item); });
-  require_weights(row.view(), catalog.model().objective, "history");
+
   if (const double recency = adjustments_of(catalog.model()).recency; recency > 0.0 && !seconds.empty()) {
     std::vector<double> latest(items.size(), data::kUndated);
     for (const auto& [item, time] : dated) data::update_latest_time(row.view(), 0, item, time, latest);

@@ -38,6 +38,10 @@ struct FoldedUser {
   return rules.hides_rejected() && rules.overrides_dislike(value.value_or(1.0F));
 }
 
+/// Subtracts the returns among the `lines` of one user, which need no column of users. Returns their values, with 0 for
+/// each return and for each line that was returned completely.
+[[nodiscard]] std::vector<float> net_values(const DataSpec& rules, Triples lines);
+
 [[nodiscard]] std::vector<double> gram_without_cold_items(FactorTable items, std::span<const RowIndex> cold_items,
                                                           Backend& backend);
 

@@ -28,7 +28,8 @@ ModelSize predict_model_size(const Dataset& train, const TrainOptions& options, 
   // The item factors from before the trend adjustment are stored too.
   if (!config.model.trend.empty()) size.column_bytes += items * sizeof(float);
   if (config.model.recency > 0.0) size.column_bytes += train.users().size() * sizeof(float);
-  if (config.output.keep_seen && config.model.uses_times()) size.other_bytes += train.entries() * sizeof(double);
+  if (config.output.keep_seen && (config.model.uses_times() || !train.times().empty()))
+    size.other_bytes += train.entries() * sizeof(double);
   if (config.output.keep_seen && config.model.repeats) size.other_bytes += train.entries() * sizeof(float);
   if (config.output.keep_seen)
     size.other_bytes += train.entries() * (train.has_values() ? 8 : 4) + 2 * sizeof(EntryIndex) * train.users().size();

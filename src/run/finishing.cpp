@@ -1,11 +1,13 @@
 // Completes a trained model and computes its final metrics (see finishing.hpp).
 #include "run/finishing.hpp"
 
+#include <ctime>
 #include <tuple>
 #include <utility>
 
 #include <fmt/format.h>
 
+#include "base/system/large_array.hpp"
 #include "config/train_options.hpp"
 #include "data/partition.hpp"
 #include "data/times/time_batches.hpp"
@@ -37,8 +39,9 @@ DatedRows training_times(const Config& config, const Dataset& train, const Prepa
   const data::Team& team = own.team;
   // Workers check the memory limit against the size of the whole data, not of their own part. They then use timestamps
   // exactly if a single process would, and produce the same model.
-  const bool are_wanted = rules.is_implicit && rules.wants_times &&
-                          can_fit_timestamps(train.entries(), {config.compute.memory_limit_bytes});
+  const bool are_wanted =
+      rules.is_implicit && rules.wants_times &&
+      (rules.is_automatic || can_fit_timestamps(train.entries(), {config.compute.memory_limit_bytes}));
   DatedRows dated{{}, nullptr, own};
   if (!rules.keep_times && team.any(!are_wanted)) return dated;
   const std::vector<RowRange> users = own.rows(train.lengths(Side::kUsers).rows);
@@ -56,19 +59,14 @@ DatedRows training_times(const Config& config, const Dataset& train, const Prepa
                           parse_duration(config.model.trend, ""), "model.trend");
   std::vector<double> seconds;
   std::vector<data::EarlierTime> earlier;
-  try {
-    team.run_together([&] {
-      const data::TimeScale scale(data::TimeBatches::from_span(times, team).sample(/*with_extremes=*/false));
-      seconds = data::times_to_seconds(times, team);
-      if (!rules.keeps_repeats) return;
-      for_each_repeat(train, stored, users, [&](const MergedEntry& one) {
-        earlier.push_back({one.entry, data::in_seconds(scale, one.time)});
-      });
+  team.run_together([&] {
+    const data::TimeScale scale(data::TimeBatches::from_span(times, team).sample(/*with_extremes=*/false));
+    seconds = data::times_to_seconds(times, team);
+    if (!rules.keeps_repeats) return;
+    for_each_repeat(train, stored, users, [&](const MergedEntry& one) {
+      earlier.push_back({one.entry, data::in_seconds(scale, one.time)});
     });
-  } catch (const Error& error) {
-    if (rules.keep_times || error.code() != ErrorCode::kBadInput) throw;
-    return dated;
-  }
+  });
   // Clamp timestamps to the end of the log. A directory that an earlier release prepared may still have late outliers.
   dated.end = data::HourlyCounts(seconds, team).end();
   for (double& time : seconds) time = std::min(time, dated.end.seconds);
@@ -161,6 +159,47 @@ void evaluate_finished_model(Run& run, const CompressedRows& seen, const data::O
     run.outcome.parts.push_back(*std::move(part));
 }
 
+/// Stores the time of each pair if its newest line decides its value, so that an update can tell an older line.
+void store_latest_times(const LoadedData& data, const data::OwnUsers& own, Model& model) {
+  const Dataset& train = data.train;
+  const bool are_at_hand = own.owns_all_users() && !data.stored;
+  const std::vector<std::int64_t> read =
+      are_at_hand ? std::vector<std::int64_t>()
+                  : times_of_users(train, data.stored.get(), own.rows(train.lengths(Side::kUsers).rows));
+  const std::span<const std::int64_t> times = are_at_hand ? train.times().times : read;
+  if (own.team.sum(times.size()) < train.entries()) return;
+  const data::TimeScale scale(data::TimeBatches::from_span(times, own.team).sample(/*with_extremes=*/false));
+  auto seconds = std::make_shared<std::vector<double>>(large_array<double>(times.size()));
+  std::ranges::transform(times, seconds->begin(), [&scale](std::int64_t time) {
+    return scale.is_unix_time() || scale.is_valid(time) ? data::in_seconds(scale, time) : data::kUndated;
+  });
+  mutable_adjustments(model).seconds = {*seconds, seconds};
+}
+
+/// Stores the seen items, and what an update must know of the lines.
+void store_seen_items(Run& run, const SharedRows& trained, const data::OwnUsers& own) {
+  const LoadedData& data = *run.data;
+  Model& model = run.model;
+  UserItems hidden = data.left_out_pairs(model.user_ids, model.item_ids, own);
+  if (!run.rules.keeps_repeats && EventWeights(run.config.data.events).shows_some())
+    add_pairs(hidden, pairs_not_shown(trained.rows).view());
+  std::optional<InputLines> lines = data.input_lines(own);
+  if (lines) {  // A removal must be able to find each id that the model stores.
+    lines->keep_others([&](Side side, const std::string& id) {
+      return side == Side::kUsers ? model.user_ids.find(id) || hidden.other_users.find(id)
+                                  : model.item_ids.find(id) || hidden.other_items.find(id);
+    });
+  } else if (data.lacks_input) {
+    model.trained.merged_until =
+        static_cast<double>(run.source.modified.value_or(run.source.epoch.value_or(std::time(nullptr))));
+  } else if (run.rules.keep_left_out && dataset_options(run.config.data, run.rules).keeps_newest()) {
+    store_latest_times(data, own, model);
+  }
+  model.seen = std::make_shared<const SeenItems>(
+      SeenItems{trained, std::move(hidden),
+                with_more_rows(lines ? &*lines : nullptr, trained.rows.rows, trained.rows.column_count)});
+}
+
 }  // namespace
 
 void finish_model(Run& run, bool keeps_seen, bool evaluates, const data::OwnUsers& own) {
@@ -194,12 +233,7 @@ void finish_model(Run& run, bool keeps_seen, bool evaluates, const data::OwnUser
     if (!data.counts.filtered_items.empty()) mutable_adjustments(model).filtered_items = data.counts.filtered_items;
   }
   if (evaluates) evaluate_finished_model(run, trained.by_user.rows, own);
-  if (keeps_seen) {
-    UserItems hidden = data.left_out_pairs(model.user_ids, model.item_ids, own);
-    if (!run.rules.keeps_repeats && EventWeights(config.data.events).shows_some())
-      add_pairs(hidden, pairs_not_shown(trained.by_user.rows).view());
-    model.seen = std::make_shared<const SeenItems>(SeenItems{trained.by_user, std::move(hidden)});
-  }
+  if (keeps_seen) store_seen_items(run, trained.by_user, own);
   for (const Side side : {Side::kUsers, Side::kItems}) {
     if (const auto& features = data.features.for_side(side)) restore_cold_id_spellings(model, side, features->cold.ids);
   }

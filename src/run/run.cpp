@@ -162,7 +162,8 @@ void release_data(Run& run) {
   if (model.seen) {
     SharedRows rows =
         with_more_rows(std::move(run.data->train).share_by_user(), model.user_ids.size(), model.item_ids.size());
-    model.seen = std::make_shared<const SeenItems>(SeenItems{std::move(rows), model.seen->untrained});
+    model.seen =
+        std::make_shared<const SeenItems>(SeenItems{std::move(rows), model.seen->untrained, model.seen->lines});
   }
   if (const std::span<const float> counts = adjustments_of(model).own_counts.rows.values; !counts.empty()) {
     Adjustments& adjustments = mutable_adjustments(model);

@@ -15,10 +15,10 @@
 #include "events/event_store.hpp"
 #include "load/file_layout.hpp"
 #include "load/fitted_settings.hpp"
-#include "load/value_checks.hpp"
 #include "model/lineage.hpp"
 #include "run/evaluation/evaluation.hpp"
 #include "run/feature_fitting.hpp"
+#include "table/text/parse_number.hpp"
 
 namespace concerto {
 namespace {
@@ -88,6 +88,21 @@ void require_something_to_learn(const Config& config, const LoadedData& loaded) 
                             side == Side::kUsers ? "user" : "item"),
                 data.train);
   }
+}
+
+/// Throws if a column was taken for ratings by its position alone, and its values look like timestamps or ids.
+void require_plausible_ratings(const Config& config, const LoadedData& loaded) {
+  constexpr float kLargeValue = 1e6F;
+  const std::vector<float>& extremes = loaded.summary.extremes;
+  if (config.model.objective != "explicit" || std::ranges::count(config.named, "model.objective") > 0 ||
+      !config.data.columns.value.empty() || !data::is_digits(loaded.read_as.columns.value) || extremes.empty() ||
+      extremes.back() <= kLargeValue)
+    return;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("the largest value is {:g}, which looks like a timestamp or an id; pass --objective explicit "
+                          "to fit such values, or --columns value=none to train for lists",
+                          extremes.back()),
+              config.data.train);
 }
 
 /// Throws if the run needs the metrics of its test set, but none of its pairs can be scored. Without conditions, error
@@ -166,8 +181,9 @@ void TrainingSetup::prepare_data(LoadedData& data, Engine& engine, const Log& lo
   is_on_gpu = engine.backend().name() == "cuda";
   multiplies_bf16 = engine.backend().description().ends_with("bf16 gathers and products");
   recorded_config.data = data_config_to_store(recorded_config.data, data.format, data.read_as);
-  if (!rules.use_values) log_ignored_weights(config.data, R"(set model.values = "weight")", log);
+  data.complete_limits(recorded_config.data);
   require_test_set_for_conditions(config.output, data.test.is_there());
+  require_plausible_ratings(config, data);
   require_something_to_learn(config, data);
   require_something_to_score(*this, data);
   load_run_features(config, data, engine.pool(), log);

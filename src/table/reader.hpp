@@ -39,6 +39,13 @@ enum class MissingEntries {
   kKeep,  ///< An error, but for ids: any word is one.
 };
 
+/// What decides the meaning of a date such as 03/04/2021. An order is a value of data.date_order, or empty.
+struct DateHints {
+  std::string order{};          ///< The order that the user has set.
+  std::string earlier_order{};  ///< The order of the log that the file continues. The file's own dates overrule it.
+  std::optional<double> end_of_log{};  ///< The time in seconds at which that log ends.
+};
+
 struct ReadOptions {
   FileFormat format = FileFormat::kAuto;
   bool keep_times = false;           ///< Keep the column of times (Error{kBadInput} where the file has none).
@@ -61,10 +68,9 @@ struct ReadOptions {
   bool forces_indices = false;   ///< integer ids will be row numbers, however sparse; for predictions of memory
   EventWeights events{};         ///< If there are any, the value of each line is the weight of its event type.
   bool may_lack_events = false;  ///< Whether a file without event types is accepted although `events` is set.
-  /// If the file continues a log, the time in seconds at which that ends. It decides what a date like 03/04/2021 means.
-  std::optional<double> end_of_log{};
-  float missing_value = 1.0F;    ///< What stands for a missing value if `may_lack_values` is set.
   std::string item_separator{};  ///< What joins the items in a cell: "|", ";", "," or "none". Empty: detected.
+  DateHints dates{};
+  float missing_value = 1.0F;  ///< What stands for a missing value if `may_lack_values` is set.
 };
 
 /// One column of ids as read, before rows are assigned: numbers where every id is a 32-bit non-negative integer below

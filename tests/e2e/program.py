@@ -64,6 +64,10 @@ class ProgramTest(unittest.TestCase):
         return {path.name: hashlib.sha256(path.read_bytes()).hexdigest()
                 for path in sorted((self.scratch / folder).iterdir()) if path.name not in leave_out}
 
+    def learned(self, folder="model"):
+        """The digests of a model without the files that describe the lines of its input."""
+        return {name: digest for name, digest in self.digests(folder).items() if not name.startswith("seen_lines")}
+
 
 def settings(**tables):
     """settings(model={"rank": 4}) -> ["--set", "model.rank=4"]."""

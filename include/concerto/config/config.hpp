@@ -45,7 +45,9 @@ struct DataConfig {
   std::string header = "auto";    ///< "auto", "yes", "no"
   std::string missing = "error";  ///< "error", "skip", "keep": lines where an id or a value is missing
   std::string encoding;           ///< a name that iconv knows; empty: UTF-8
-  std::uint32_t min_count = 1;    ///< entries that an item has at least
+
+  std::string date_order;       ///< "day_first", "month_first" or "year_first"; empty: the dates show it
+  std::uint32_t min_count = 1;  ///< entries that an item has at least
   std::optional<double> max_value{};
   std::string outliers = "cap";  ///< "cap", "keep", "error"
   std::string ids = "auto";      ///< "auto", "labels", "indices"

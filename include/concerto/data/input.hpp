@@ -80,6 +80,7 @@ struct ReadAs {
   bool is_by_contents = false;
   bool is_by_position = false;  ///< Whether the header did not identify the ids, so that their positions did.
   char item_separator = '\0';   ///< The character at which cells such as "tea|milk" are split, if any.
+  std::string date_order{};     ///< As data.date_order, if the input has dates such as 03/04/2021.
 };
 
 /// One line: "comma-separated, header, user = userId, item = movieId (ignored: device)". Empty for what is no text.

@@ -96,7 +96,7 @@ class Ratings {
   /// Returns the type of the user ids or the item ids, as given to from() or as read_for() found it in a data frame.
   [[nodiscard]] IdType id_type(Side side) const noexcept;
 
-  /// Returns a warning for the user about how the file was read, for example that event weights could not be applied.
+  /// Returns a warning for the user about how the file was read, such as that lines with bad dates were skipped.
   /// Empty if there is none.
   [[nodiscard]] const std::string& warning() const noexcept;
 

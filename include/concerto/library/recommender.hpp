@@ -138,8 +138,6 @@ struct UpdateOptions {
   /// The event store of a server. Its new events are learned too, and its erased users are removed. The interactions
   /// that are passed may then be empty.
   std::string event_store{};
-  /// Whether to learn a timestamped input that the model has already learned as a whole. Otherwise it is skipped.
-  bool again = false;
   /// The backend for the update, or empty for that of this Recommender. With "auto", only a large update uses a GPU.
   std::string backend{};
 };

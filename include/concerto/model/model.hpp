@@ -46,10 +46,14 @@ struct UserItems {
   CompressedMatrix other_pairs{};  ///< Has the same rows as `items`, and the columns of `other_items`.
 };
 
+struct InputLines;
+
 /// The interactions that a model was given. Columns are the rows of the model's items.
 struct SeenItems {
   SharedRows trained;   ///< the training set, in the rows of the model's users
   UserItems untrained;  ///< what a filter dropped or a split held out
+  /// The lines as they were read, if an update needs them. They are loaded only with SeenPart::kPairsAndValues.
+  std::shared_ptr<const InputLines> lines{};
 };
 
 /// How much of the seen items to load.
@@ -127,7 +131,11 @@ struct Provenance {
   std::optional<std::uint32_t> epochs;
   std::optional<std::string> trained_at;  ///< The time of the training, if the model has changed since.
   std::uint32_t updates = 0;
-  std::vector<std::string> update_digests;  ///< The digests of the latest inputs of updates that had timestamps.
+  /// The time in seconds up to which the model knows only the merged value of a pair, and not its lines.
+  std::optional<double> merged_until;
+  /// The caps on the values of lines and on their sums. The first update finds them in the training data.
+  std::vector<float> value_caps;
+  std::vector<float> sum_caps;
   Removals removed;
   /// By the name of an event store: how far it has been learned, and a position with the time of its commit.
   std::map<std::string, std::uint64_t> event_positions;

@@ -77,15 +77,15 @@ def _read_table(data: Any, values: Any, reading: ReadOptions, name: str, only_pa
 
 
 def value_kind(data: Any, values: Any, columns: Mapping[str, Any], layout: Mapping[str, Any]) -> str:
-    """Returns "ratings" for unnamed values or a column with a name such as "rating", or else "amounts" or "none"."""
+    """Returns "ratings", "amounts" for other measurements, or "none" if the data has no values to fit."""
     with contextlib.suppress(ValueError, OSError, RuntimeError):  # Reading the data reports them.
         if is_text_file(data):
             return _engine.value_kind(os.fsdecode(data), list(layout.items()))
-        if values is None and not hasattr(data, "tocoo"):
-            table = Table(data, "X", columns)
-            if column_labels(data):
-                return _engine.value_kind(table.path, [])
-            return "ratings" if "values" in table.names else "none"
+        if hasattr(data, "tocoo"):
+            return "ratings" if _engine.values_vary(np.ascontiguousarray(data.tocoo().data, np.float32)) else "none"
+        table = Table(data, "X", columns, values)
+        kind = _engine.value_kind(table.path, [])
+        return "ratings" if kind == "amounts" and (values is not None or not column_labels(data)) else kind
     return "ratings"
 
 

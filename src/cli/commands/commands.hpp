@@ -211,7 +211,7 @@ struct UpdateArguments {
   std::string model;
   std::string data;
   std::string history;  ///< empty: the interactions that the model stores
-  bool learns_again = false;
+
   std::string out;
   std::string tag;
   DataConfig files = as_in_training();

@@ -16,6 +16,7 @@
 #include "comm/etcd/cluster.hpp"
 #include "comm/stores.hpp"
 #include "load/reading_rules.hpp"
+#include "load/value_meaning.hpp"
 
 namespace concerto {
 namespace {

@@ -192,7 +192,7 @@ Inspected load_for_inspection(const InspectArguments& arguments, ThreadPool& poo
     return true;
   };
   read_and_build([&](const ReadOptions& options) { return builder::read_lines(arguments.path, options, space); }, build,
-                 {layout_options(arguments.files), {}}, {}, space);
+                 {layout_options(arguments.files), {}}, space);
   return std::move(inspected).value();
 }
 

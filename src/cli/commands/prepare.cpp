@@ -12,6 +12,7 @@
 #include "load/preparing.hpp"
 #include "load/reading_rules.hpp"
 #include "load/value_checks.hpp"
+#include "load/value_meaning.hpp"
 
 namespace concerto {
 namespace {
@@ -21,7 +22,7 @@ Config config_of_run(const PrepareArguments& arguments, const Log& log) {
   config::RunSettings settings = arguments.settings;
   settings.flags.push_back({"DATA", "data.train", arguments.data});
   auto [config, file, note] = config::load_run_config(settings, ConfigUse::kAny, detect_value_kind);
-  if (!note.empty()) log.info("the data has no column of ratings, so it is prepared as implicit feedback");
+  if (!note.empty()) log.info("the data has no column of ratings that vary, so it is prepared as implicit feedback");
   const auto is_open = [&named = config.named](const char* key) { return std::ranges::count(named, key) == 0; };
   if (is_open("data.duplicates")) config.data.duplicates.clear();  // Each run chooses by its objective.
   // An empty value keeps the values if they can be read.
@@ -67,7 +68,7 @@ void run_prepare(const PrepareArguments& arguments, Console& console) {
   rules.names_objective = !config.data.events.empty() ||
                           std::ranges::count(arguments.settings.flags, "model.objective", &config::KeyFlag::key) > 0;
   rules.keep_times = arguments.keep_times;
-  if (values == "ignore") log_ignored_weights(config.data, "remove --values ignore", console.log);
+
   const MemoryBudget budget{config.compute.memory_limit_bytes, "--memory-limit"};
   const Preparation task{{config.data, rules, budget, &pool, console.log, signals.token()}, arguments.out, key};
   DataRecord record = rules.is_implicit && values.empty() ? prepare_with_counts(task) : prepare(task);

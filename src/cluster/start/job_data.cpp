@@ -195,7 +195,8 @@ std::string prepared_data_key(const Config& config, const DataSpec& rules, const
   std::string text = fmt::format("{} {} {} {} {} {} {} {} {}", CONCERTO_VERSION, config_to_json(reading),
                                  rules.is_implicit, rules.use_values, rules.need_values, rules.half_life_seconds,
                                  rules.keep_left_out, rules.trains_on_validation, key ? key->id() : 0);
-  text += fmt::format(" {} {} {} {}", rules.keep_times, rules.wants_times, rules.keeps_repeats, rules.is_automatic);
+  text += fmt::format(" {} {} {} {} {}", rules.nets_returns, rules.keep_times, rules.wants_times, rules.keeps_repeats,
+                      rules.is_automatic);
   for (const std::string& file : {config.data.train, config.data.test, config.data.validation_file}) {
     if (file.empty()) continue;
     text += fmt::format(" {}", Dataset::is_prepared(file)

@@ -119,6 +119,7 @@ struct RowSet {
         const RowIndex item = rows.items->row(batch.items[i]);
         if (user != kNoRow && item != kNoRow) {
           if (!batch.values.empty()) batch.values[kept] = batch.values[i];
+          if (!batch.times.empty()) batch.times[kept] = batch.times[i];
           batch.users[kept] = user;
           batch.items[kept++] = item;
           continue;
@@ -131,7 +132,7 @@ struct RowSet {
       truncate_array(batch.users, kept);
       truncate_array(batch.items, kept);
       truncate_array(batch.values, kept);
-      batch.times = std::vector<std::int64_t>();
+      truncate_array(batch.times, name == prepared::kInputPart ? kept : 0);
       return [&, in_rows = std::move(batch), in_ids = std::move(in_ids)]() mutable {
         known.append(std::move(in_rows));
         others.append(std::move(in_ids));
@@ -168,8 +169,11 @@ struct RowSet {
     unknown = space.team().sum(unknown);
   }
 
+  [[nodiscard]] bool is_held_out() const { return name == prepared::kTestPart || name == prepared::kValidationPart; }
+
   /// Appends the next rows to `result.known`.
-  void keep(CompressedMatrix rows) {
+  void keep(CompressedMatrix rows, std::vector<std::int64_t> more_times = {}) {
+    append_array_to(times, std::move(more_times));
     CompressedMatrix& all = result.known;
     for (EntryIndex& offset : rows.offsets) offset += all.columns.size();
     if (!all.offsets.empty()) all.offsets.pop_back();
@@ -182,9 +186,10 @@ struct RowSet {
 
   std::string name;
   MergeRule rule;
-  EntryColumns known;      ///< The interactions that have a user row and an item row, until they are grouped.
-  HeldOut result;          ///< It has interactions only if they are not written to files.
-  EntryIndex unknown = 0;  ///< The merged interactions with an unknown user or item, on all workers.
+  EntryColumns known;               ///< The interactions that have a user row and an item row, until they are grouped.
+  HeldOut result;                   ///< It has interactions only if they are not written to files.
+  std::vector<std::int64_t> times;  ///< Those of `result.known`. Only the input lines have any.
+  EntryIndex unknown = 0;           ///< The merged interactions with an unknown user or item, on all workers.
   std::optional<Buckets> buckets;
   std::optional<GroupedEntries> surveyed;  ///< The only bucket, if it has already been merged for a survey.
   bool gains_values = false;  ///< Whether interactions without values get some, because repeated pairs are summed.
@@ -324,43 +329,53 @@ void attach_labels(IdColumn& column, const LabelColumn& labels, ThreadPool& pool
   });
 }
 
-/// Sorts entries that have neither values nor times, and keeps one of each pair.
-void sort_distinct_pairs(RawRatings& pairs) {
-  std::vector<std::pair<std::uint32_t, std::uint32_t>> both(pairs.size());
-  for (std::size_t i = 0; i < both.size(); ++i) both[i] = {pairs.users.values[i], pairs.items.values[i]};
-  sort_distinct(both);
-  pairs.users.values = std::vector<std::uint32_t>(both.size());
-  pairs.items.values = std::vector<std::uint32_t>(both.size());
-  for (std::size_t i = 0; i < both.size(); ++i) std::tie(pairs.users.values[i], pairs.items.values[i]) = both[i];
+/// Sorts lines by user and item. Of lines that have neither values nor times, one of each pair is kept unless
+/// `keeps_repeats` is set.
+void sort_lines(RawRatings& lines, bool keeps_repeats) {
+  const auto pair = [&lines](EntryIndex i) { return std::pair(lines.users.values[i], lines.items.values[i]); };
+  std::vector<EntryIndex> order(lines.size());
+  std::iota(order.begin(), order.end(), 0);
+  std::ranges::stable_sort(order, {}, pair);
+  if (!keeps_repeats) order.erase(std::ranges::unique(order, {}, pair).begin(), order.end());
+  const auto reorder = [&order](auto& column) {
+    const auto before = std::exchange(column, {});
+    for (std::size_t k = 0; k < order.size() && !before.empty(); ++k) column.push_back(before[order[k]]);
+  };
+  reorder(lines.users.values);
+  reorder(lines.items.values);
+  reorder(lines.values);
+  reorder(lines.times);
 }
 
-/// Returns the distinct user-item pairs of all workers with their ids. The result is empty on a worker that passes
-/// false for `wants_them`.
-RawRatings collect_pairs(EntryColumns entries, const Lines& file, bool wants_them, const Workspace& space) {
+/// Returns the lines of all workers with their ids, as `sort_lines` leaves them. The result is empty on a worker that
+/// passes false for `wants_them`.
+RawRatings collect_lines(EntryColumns entries, const Lines& file, bool keeps_repeats, bool wants_them,
+                         const Workspace& space) {
   const data::Team& team = space.team();
   RawRatings pairs;
   pairs.users = file.metadata.users;
   pairs.items = file.metadata.items;
-  pairs.users.values = entries.users.take(0, entries.size);
-  pairs.items.values = entries.items.take(0, entries.size);
-  sort_distinct_pairs(pairs);
+  pairs = as_ratings(entries.take(0, entries.size), std::move(pairs));
+  sort_lines(pairs, keeps_repeats);
   attach_labels(pairs.users, file.user_labels, space.pool());
   const auto labels_before = static_cast<std::uint32_t>(team.sum_before(pairs.users.labels.size()));
   for (std::uint32_t& user : pairs.users.values) user += labels_before;
 
   data::Message own;
-  append_fields(own, std::exchange(pairs.users.values, {}), std::exchange(pairs.items.values, {}));
+  append_fields(own, std::exchange(pairs.users.values, {}), std::exchange(pairs.items.values, {}),
+                std::exchange(pairs.values, {}), std::exchange(pairs.times, {}));
   for (const std::string& label : std::exchange(pairs.users.labels, {})) append_fields(own, label);
   std::vector<data::Message> messages;
   for (const int wants : team.gather(wants_them ? 1 : 0)) messages.push_back(wants != 0 ? own : data::Message());
   for (const data::Message& message : team.exchange(std::move(messages))) {
     if (message.empty()) continue;
     RecordDecoder reader(message);
-    for (IdColumn* column : {&pairs.users, &pairs.items}) {
-      std::vector<std::uint32_t> more;
-      reader.read_trusted(more);
-      column->values.insert(column->values.end(), more.begin(), more.end());
-    }
+    Triples more;
+    reader.read_trusted(more.users, more.items, more.values, more.times);
+    append_array_to(pairs.users.values, std::move(more.users));
+    append_array_to(pairs.items.values, std::move(more.items));
+    append_array_to(pairs.values, std::move(more.values));
+    append_array_to(pairs.times, std::move(more.times));
     while (!reader.is_at_end()) reader.read_trusted(pairs.users.labels.emplace_back());
   }
   attach_labels(pairs.items, file.item_labels, space.pool());
@@ -431,23 +446,6 @@ Triples entries_of(CompressedMatrix by_user, RowIndex first) {
   return entries;
 }
 
-MergeRule merge_rule(const DataSpec& options) {
-  return {.duplicates = options.duplicates, .use_values = options.use_values, .keeps_marks = options.shows_events()};
-}
-
-/// Returns the rule for the training set, whose values may be weights of age.
-MergeRule rule_of_training(const DataSpec& options, bool keeps_places) {
-  MergeRule rule = merge_rule(options);
-  rule.keeps_merged = options.keep_times && options.keeps_merged;
-  rule.keeps_places = options.keep_times && keeps_places;
-  rule.by_time = options.by_time || options.duplicates != Duplicates::kLast || !options.use_values;
-  if (options.half_life_seconds > 0.0) {
-    rule.use_values = true;
-    if (!options.use_values && rule.duplicates == Duplicates::kSum) rule.duplicates = Duplicates::kLast;
-  }
-  return rule;
-}
-
 /// Selects the interactions of a held-out file for `set`. Those without rows go to `files`, unless that is null.
 void add_file(RowSet& set, Lines& file, const FoundIds& users, const FoundIds& items, const DataSpec& options,
               prepared::HeldOutWriter* files, const Workspace& space) {
@@ -455,7 +453,7 @@ void add_file(RowSet& set, Lines& file, const FoundIds& users, const FoundIds& i
   set.rule.use_values = set.rule.use_values || selected.reference_time;
   set.result.user_ids = users.match;
   set.result.item_ids = items.match;
-  set.result.not_positive = selected.counts.not_positive;
+
   if (space.team().index() == 0) set.result.merged = selected.counts.merged_duplicates;
   const FileRows rows{&file, &users.lookup, &items.lookup};
   set.add_unknown(set.add(std::move(selected.kept), rows, space), rows, options.names_unknown, files, space);
@@ -487,10 +485,11 @@ class Assembly {
     // The places record the input order of each user's interactions. They are needed only to build the data again from
     // a directory, which a job never does with the one that it wrote.
     const bool keeps_places = options_.keeps_places && team_.size() == 1;
-    EntryColumns& train = sets_.emplace_back("", rule_of_training(options_, keeps_places), space_).known;
+    EntryColumns& train = sets_.emplace_back("", MergeRule::of_training(options_, keeps_places), space_).known;
     train = std::move(selection_.kept);
     replace_ids_with_rows(train);
-    if (options_.keep_times) result_.summary.set_latest_time(times_of(train, team_).sample());
+    if (options_.keep_times && options_.caps_late_times)
+      result_.summary.set_latest_time(times_of(train, team_).sample());
     if (options_.names_unknown) note_filtered_items();
     if (!transposes_) {
       item_counts_ = KeyCounts(items_.size());
@@ -518,6 +517,7 @@ class Assembly {
     const FoundIds items = validation ? items_.look_up(*validation) : FoundIds();
     if (options_.keep_left_out) add_left_out_pairs({validation ? &*validation : nullptr, &users.lookup, &items.lookup});
     selection_.dropped.clear();
+    if (team_.any(selection_.input.size > 0)) add_input_lines();
     if (validation) add_held_out_file(prepared::kValidationPart, *validation, users, items);
     if (std::optional<Lines>& test = inputs_.test) {
       const FoundIds test_users = users_.look_up(*test);
@@ -596,7 +596,6 @@ class Assembly {
   /// Collects the pairs that were dropped or held out from training but still count as items that the user has seen.
   /// These may include all lines of a separate validation file. `validation.file` is null if there is no such file.
   void add_left_out_pairs(const FileRows& validation) {
-    constexpr std::uint64_t kBytesOfPair = 50;
     RowSet set(prepared::kLeftOutPart, {.use_values = false}, space_);
     set.drops_trained = options_.keeps_repeats && !options_.hides_rejected();
     std::vector<std::pair<EntryColumns, const Lines*>> unknown;
@@ -617,7 +616,7 @@ class Assembly {
     if (result_.lacks_unknown_left_out) unknown.clear();
     RawRatings pairs;
     for (auto& [entries, file] : unknown) {
-      RawRatings more = collect_pairs(std::move(entries), *file, is_home_, space_);
+      RawRatings more = collect_lines(std::move(entries), *file, false, is_home_, space_);
       if (pairs.size() == 0) std::swap(pairs, more);
       if (more.size() > 0) append(pairs, std::move(more));
     }
@@ -630,18 +629,28 @@ class Assembly {
     if (team_.any(set.known.size > 0)) (void)files_of(sets_.emplace_back(std::move(set)));
   }
 
+  void add_input_lines() {
+    RowSet& set = sets_.emplace_back(prepared::kInputPart, MergeRule{.duplicates = Duplicates::kKeep}, space_);
+    (void)files_of(set);  // Even a worker without rows must create the files.
+    EntryColumns others = set.add(std::move(selection_.input), training_rows(), space_);
+    if (!space_.fits_in_memory(2 * kBytesOfPair * team_.sum(others.size))) return;
+    other_input_ = collect_lines(std::move(others), inputs_.training, true, is_home_, space_);
+    if (writer_ != nullptr && other_input_.size() > 0)
+      prepared::write_lines(std::move(other_input_), writer_->block_sink(prepared::kInputLines));
+  }
+
   void add_held_out_file(const char* name, Lines& file, const FoundIds& users, const FoundIds& items,
                          bool is_filtered = false) {
     DataSpec options = options_;
     options.half_life_seconds = 0.0;
     if (is_filtered || !team_.any(file.entries.values.exists())) options.accept_all_values();
-    RowSet& set = sets_.emplace_back(name, merge_rule(options_), space_);
+    RowSet& set = sets_.emplace_back(name, MergeRule::of_held_out(options_), space_);
     add_file(set, file, users, items, options, files_of(set), space_);
   }
 
   void add_split(const char* name, const char* key, EntryColumns entries) {
     if (!team_.any(entries.size > 0)) return;
-    RowSet& set = sets_.emplace_back(name, merge_rule(options_), space_);
+    RowSet& set = sets_.emplace_back(name, MergeRule::of_held_out(options_), space_);
     set.key = key;
     set.drops_trained = options_.duplicates != Duplicates::kKeep && !options_.keeps_repeats;
     const FileRows rows = training_rows();
@@ -651,21 +660,22 @@ class Assembly {
   /// Merges a bucket of a set beside the training set, whose rows of the same users are `train`.
   [[nodiscard]] Workspace::OrderedStep merge_beside(RowSet& set, std::size_t bucket, const CompressedRows& train,
                                                     ThreadPool& pool) {
-    CompressedMatrix rows = sorter_.merge(set, bucket, pool).matrix;
+    GroupedEntries grouped = sorter_.merge(set, bucket, pool);
+    CompressedMatrix& rows = grouped.matrix;
     const EntryIndex merged = set.buckets->entries(bucket) - rows.columns.size();
     const EntryIndex dropped =
         set.drops_trained ? drop_known_pairs(rows, train, set.key != nullptr && options_.shows_events()) : 0;
     PreparedTestFacts facts;
-    if (set.name != prepared::kLeftOutPart)
-      prepared::count_held_out(rows.view(), set.key == nullptr ? &train : nullptr, facts);
-    return [this, &set, facts, merged, dropped, bucket, rows = std::move(rows)]() mutable {
+    if (set.is_held_out()) prepared::count_held_out(rows.view(), set.key == nullptr ? &train : nullptr, facts);
+    return [this, &set, facts, merged, dropped, bucket, rows = std::move(rows),
+            times = std::move(grouped.times)]() mutable {
       for (const auto count : kTestCounts) set.facts.*count += facts.*count;
       set.result.merged += merged;
       set.dropped += dropped;
       if (writer_ == nullptr) {
-        set.keep(std::move(rows));
+        set.keep(std::move(rows), std::move(times.times));
       } else {
-        files_of(set)->known.append(set.buckets->keys(bucket).begin, rows.view());
+        files_of(set)->known.append(set.buckets->keys(bucket).begin, rows.view(), times);
       }
       return true;
     };
@@ -741,16 +751,16 @@ class Assembly {
     if (summary.has_dominant_user()) summary.busiest_user = users_.text(summary.busiest_row);
     for (RowSet& set : std::span(sets_).subspan(1)) {
       HeldOut& held_out = set.result;
-      if (set.name == prepared::kLeftOutPart) {
-        if (writer_ == nullptr) result_.left_out = std::move(held_out);
-        continue;
-      }
+      if (writer_ == nullptr && set.name == prepared::kLeftOutPart) result_.left_out = std::exchange(held_out, {});
+      if (writer_ == nullptr && set.name == prepared::kInputPart)
+        result_.input.emplace(std::exchange(held_out.known, {}), std::move(set.times), std::exchange(other_input_, {}));
+      if (!set.is_held_out()) continue;
       PreparedTestFacts& facts = set.facts;
       for (const auto count : kTestCounts) facts.*count = team_.sum(facts.*count);
       facts.entries = facts.known + set.unknown;
       facts.user_ids = held_out.user_ids;
       facts.item_ids = held_out.item_ids;
-      facts.not_positive = held_out.not_positive;
+
       (set.key != nullptr ? counts.held_out_merged : facts.merged) += team_.sum(held_out.merged);
       const EntryIndex dropped = team_.sum(set.dropped);
       counts.held_out_known += dropped;
@@ -798,8 +808,8 @@ class Assembly {
     space_.run_ordered(batches.size(), space_.batch_size(), sort_batch, "sorting the interactions by item");
   }
 
-  static constexpr std::array kTestCounts{&PreparedTestFacts::known, &PreparedTestFacts::dislikes,
-                                          &PreparedTestFacts::trained};
+  static constexpr std::uint64_t kBytesOfPair = 50;  ///< What collecting a line without a row takes.
+  static constexpr std::array kTestCounts{&PreparedTestFacts::known, &PreparedTestFacts::trained};
 
   const Workspace& space_;
   const data::Team& team_;
@@ -819,6 +829,7 @@ class Assembly {
   UserSorter sorter_;
   std::vector<RowSet> sets_;  ///< The training set comes first.
   GroupedEntries by_user_;
+  RawRatings other_input_;
   KeyCounts item_counts_;  ///< The number of interactions of each item on all workers, before duplicates are merged.
   std::optional<RowOwners> item_owners_;
   /// With several workers, `first_values_` buffers the first interaction values for the summary, and `merged_` buffers
@@ -868,7 +879,7 @@ std::optional<Built> build(Inputs inputs, DataSpec spec, const Workspace& space,
 HeldOut build_held_out(Lines& file, const IdMap& users, const IdMap& items, const DataSpec& options,
                        const Workspace& space) {
   const EntryIndex lines = file.entries.size;
-  RowSet set("", merge_rule(options), space);
+  RowSet set("", MergeRule::of_held_out(options), space);
   add_file(set, file, look_up(file, Side::kUsers, users, space), look_up(file, Side::kItems, items, space), options,
            nullptr, space);
   CompressedMatrix& known = set.result.known;

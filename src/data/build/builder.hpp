@@ -11,6 +11,7 @@
 #include <optional>
 
 #include "data/build/lines.hpp"
+#include "data/input_lines.hpp"
 #include "data/prepared/part_files.hpp"
 #include "data/prepared/prepared_writer.hpp"
 #include "data/prepared/summary.hpp"
@@ -46,6 +47,7 @@ struct Built : prepared::BuildResults {
   /// item has no row are in `unknown_left_out`.
   std::optional<HeldOut> left_out;
   RawRatings unknown_left_out;
+  std::optional<InputLines> input;  ///< See `Selection::input`.
 };
 
 /// Filters and splits the lines, assigns rows from the training interactions, merges duplicates, and builds both

@@ -58,6 +58,10 @@ struct MergeRule {
   bool keeps_places = false;  ///< Whether to fill EntryTimes::places.
   bool by_time = true;        ///< Whether times order the values of a pair. Otherwise they keep the order of the file.
   bool keeps_marks = false;   ///< Whether the values have the marks of EventWeights::is_shown.
+
+  [[nodiscard]] static MergeRule of_held_out(const DataSpec& options);
+  /// Returns the rule for a training set, whose values may be weights of age.
+  [[nodiscard]] static MergeRule of_training(const DataSpec& options, bool keeps_places);
 };
 
 /// An error about a pair. Its message continues a sentence that begins with the ids of the pair.

@@ -284,11 +284,10 @@ class LineSink final : public data::EntrySink {
     });
   }
 
-  [[nodiscard]] Lines finish(RawRatings about, const std::string& file, std::optional<double> end_of_log) {
+  [[nodiscard]] Lines finish(RawRatings about, const std::string& file, const DateHints& dates) {
     if (rules_.keep_times) {
       const auto pieces = std::bind_front(&Column<std::int64_t>::rewrite, &entries_.times);
-      const std::string doubt = data::finalize_times(pieces, file, end_of_log, team());
-      if (about.read_as.warning.empty()) about.read_as.warning = doubt;
+      about.read_as.date_order = data::finalize_times(pieces, file, dates, team());
     }
     if (!rules_.is_label[0]) lines_.borders = send_to_user_owners(entries_, *space_);
     lines_.metadata = std::move(about);
@@ -446,7 +445,7 @@ Lines read_lines(const std::filesystem::path& path, ReadOptions options, Workspa
     return lines_of_first_worker(read_ratings(path, options, space.pool()), space);
   options.chunk_bytes = std::min(options.chunk_bytes, space.chunk_bytes());
   LineSink sink(other, options.forces_indices, space);
-  Lines lines = sink.finish(data::read_text(path, options, sink, space.pool()), path.string(), options.end_of_log);
+  Lines lines = sink.finish(data::read_text(path, options, sink, space.pool()), path.string(), options.dates);
   release_freed_memory();
   return lines;
 }

@@ -285,6 +285,22 @@ void close_gaps(GroupedEntries& entries, std::span<const EntryIndex> kept) {
 
 }  // namespace
 
+MergeRule MergeRule::of_held_out(const DataSpec& options) {
+  return {.duplicates = options.duplicates, .use_values = options.use_values, .keeps_marks = options.shows_events()};
+}
+
+MergeRule MergeRule::of_training(const DataSpec& options, bool keeps_places) {
+  MergeRule rule = of_held_out(options);
+  rule.keeps_merged = options.keep_times && options.keeps_merged;
+  rule.keeps_places = options.keep_times && keeps_places;
+  rule.by_time = options.by_time || options.duplicates != Duplicates::kLast || !options.use_values;
+  if (options.half_life_seconds > 0.0) {
+    rule.use_values = true;
+    if (!options.use_values && rule.duplicates == Duplicates::kSum) rule.duplicates = Duplicates::kLast;
+  }
+  return rule;
+}
+
 EntryIndex sort_and_merge(GroupedEntries& entries, const MergeRule& rule, ThreadPool& pool) {
   CompressedMatrix& matrix = entries.matrix;
   const EntryIndex repeats = sort_rows(entries, rule.by_time, pool);

@@ -34,25 +34,28 @@ std::vector<Part> mark_replaced_entries(const RawRatings& raw, ThreadPool& pool)
   return parts;
 }
 
-bool has_negative_returns(std::span<const float> values, const DataSpec& options) {
-  const bool adds_up = options.duplicates == Duplicates::kSum || options.duplicates == Duplicates::kKeep;
-  return options.nets_returns && options.use_values && adds_up &&
-         std::ranges::any_of(values, [&options](float value) { return value < 0.0F && options.accepts(value); });
+bool has_returns_or_zeros(std::span<const float> values, const DataSpec& options) {
+  return options.nets_returns && std::ranges::any_of(values, [&options](float value) {
+           return value <= 0.0F && (value == 0.0F || options.accepts(value));
+         });
 }
 
 EntryIndex subtract_returns(const RawRatings& raw, std::span<float> values, std::vector<Part>& parts,
                             ThreadPool& pool) {
   constexpr float kRounding = 1e-6F;
   const auto before = std::ranges::count(parts, Part::kTrain);
-  for_each_pair(parts, raw, pool, [&](std::span<const EntryIndex> pair) {
+  for_each_pair(parts, raw, pool, [&](std::span<EntryIndex> pair) {
+    // Of lines with the same time, the returns come last, so that the order of the lines does not matter.
+    if (pair.size() > 1 && !raw.times.empty())
+      std::ranges::sort(pair, {}, [&](EntryIndex i) { return std::tuple(raw.times[i], values[i] < 0.0F, i); });
     for (std::size_t k = 0; k < pair.size(); ++k) {
-      if (values[pair[k]] >= 0.0F) continue;
+      if (values[pair[k]] > 0.0F || parts[pair[k]] != Part::kTrain) continue;
       const float returned = -values[pair[k]];
       float left = returned;
       parts[pair[k]] = Part::kDropped;
       for (std::size_t step = 1; step < pair.size() && left > 0.0F; ++step) {
         const EntryIndex other = pair[step <= k ? k - step : step];
-        if (values[other] < 0.0F || parts[other] != Part::kTrain) continue;
+        if (values[other] <= 0.0F || parts[other] != Part::kTrain) continue;
         const float taken = std::min(left, values[other]);
         left -= taken;
         values[other] -= taken;
@@ -74,6 +77,25 @@ void forget_overridden_dislikes(const RawRatings& raw, const DataSpec& options, 
       is_overridden = is_overridden || options.overrides_dislike(value);
     }
   });
+}
+
+void drop_by_value(std::span<const float> values, const DataSpec& options, std::vector<Part>& parts) {
+  const bool shows_events = options.shows_events();
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    const float value = values.empty() ? 1.0F : values[i];
+    if (parts[i] != Part::kTrain || options.accepts(value)) continue;
+    parts[i] = shows_events && EventWeights::is_shown(value) ? Part::kForgotten : Part::kDropped;
+  }
+}
+
+std::vector<Part> apply_value_rules(RawRatings& raw, const DataSpec& options, ThreadPool& pool) {
+  std::vector<Part> parts(raw.size(), Part::kTrain);
+  if (options.keeps_newest()) parts = mark_replaced_entries(raw, pool);
+  std::ranges::replace(parts, Part::kDropped, Part::kForgotten);
+  drop_by_value(raw.values, options, parts);
+  forget_overridden_dislikes(raw, options, parts, pool);
+  if (has_returns_or_zeros(raw.values, options)) subtract_returns(raw, raw.values, parts, pool);
+  return parts;
 }
 
 EntryIndex keep_newest(RawRatings& raw, ThreadPool& pool) {

@@ -20,17 +20,25 @@ namespace concerto {
 /// Removes the interactions that newer ones replace, and returns their number.
 EntryIndex keep_newest(RawRatings& raw, ThreadPool& pool);
 
-[[nodiscard]] bool has_negative_returns(std::span<const float> values, const DataSpec& options);
+[[nodiscard]] bool has_returns_or_zeros(std::span<const float> values, const DataSpec& options);
 
 /// Subtracts each return (a negative value) among the training entries from the other values of the same pair, starting
-/// with the latest interaction before the return. Drops the returns and the fully canceled interactions, and returns
-/// the number dropped.
+/// with the latest interaction before the return. Drops the returns, the zeros and the fully canceled interactions, and
+/// returns the number dropped.
 EntryIndex subtract_returns(const RawRatings& raw, std::span<float> values, std::vector<Part>& parts, ThreadPool& pool);
 
 /// If `DataSpec::hides_rejected` is true, marks an event of weight 0 (a dislike) as `Part::kForgotten` if a later
 /// event of the same pair overrides it.
 void forget_overridden_dislikes(const RawRatings& raw, const DataSpec& options, std::vector<Part>& parts,
                                 ThreadPool& pool);
+
+/// Marks the training lines whose values `options` do not accept as `Part::kDropped`, or shown events as
+/// `Part::kForgotten`. Without `values`, each line has the value 1.
+void drop_by_value(std::span<const float> values, const DataSpec& options, std::vector<Part>& parts);
+
+/// Applies all these rules, in the builder's order, to lines in memory that are not split. Returns `Part::kTrain` for
+/// each line that counts, and leaves in `raw.values` what the returns have left of it.
+[[nodiscard]] std::vector<Part> apply_value_rules(RawRatings& raw, const DataSpec& options, ThreadPool& pool);
 
 /// Whether a pair of user and item occurred more than once.
 [[nodiscard]] inline bool found_duplicate_pairs(const BuildCounts& counts) noexcept {

@@ -17,15 +17,16 @@
 #include "data/build/buckets.hpp"
 #include "data/build/repeats.hpp"
 #include "data/outliers/capping.hpp"
+#include "data/prepared/stored_lines.hpp"
 #include "data/times/age_weights.hpp"
+#include "data/times/time_batches.hpp"
 
 namespace concerto::builder {
 namespace {
 
 constexpr std::array kFilterCounts{&BuildCounts::merged_duplicates, &BuildCounts::below_min_value,
                                    &BuildCounts::above_max_value,   &BuildCounts::only_seen,
-                                   &BuildCounts::of_rare_items,     &BuildCounts::not_positive,
-                                   &BuildCounts::returned};
+                                   &BuildCounts::of_rare_items,     &BuildCounts::returned};
 
 /// Returns the elements of a column that are in `part`. A column that is not there stays empty.
 template <class T>
@@ -59,12 +60,48 @@ class Selector {
       : file_(file), options_(options), space_(space), team_(space.team()), result_(space) {
     kept_ = std::exchange(file.entries, EntryColumns(space));
     counts_.read = team_.sum(kept_.size);
-    if (!options.use_values || options.is_for_any_run) {
-      kept_.values.for_each([&](std::span<const float> values) {
-        for (const float value : values) counts_.not_positive += value <= 0.0F && options.accepts(value) ? 1 : 0;
-      });
-    }
-    if (!options.use_values && !options.filters_values()) kept_.values.discard();
+    has_returns_ = (options.nets_returns || options.is_implicit) &&
+                   team_.any(kept_.values.any_of([](float value) { return value <= 0.0F; }));
+  }
+
+  /// Drops the lines whose compact dates, such as 20250230, do not exist. Throws unless they are few.
+  void drop_invalid_dates() {
+    const data::TimeScale scale(times_of(kept_, team_).sample(/*with_extremes=*/false));
+    EntryIndex invalid = 0;
+    std::int64_t example = 0;
+    kept_.times.for_each([&](std::span<const std::int64_t> times) {
+      for (const std::int64_t time : scale.is_unix_time() ? times.first(0) : times) {
+        if (!scale.is_valid(time) && ++invalid > 0) example = std::max(example, time);
+      }
+    });
+    invalid = team_.sum(invalid);
+    if (invalid == 0) return;
+    example = team_.max(example);
+    if (!data::are_few_bad_dates(invalid, counts_.read)) (void)scale.seconds(example);
+    counts_.outliers.push_back(
+        fmt::format("skipped {} of {} lines whose date, such as {}, does not exist", invalid, counts_.read, example));
+    add_step(false, [scale](Batch& batch) {
+      for (std::size_t i = 0; i < batch.parts.size(); ++i) {
+        if (!scale.is_valid(batch.lines.times[i])) batch.parts[i] = Part::kForgotten;
+      }
+    });
+    run_steps(kept_);
+  }
+
+  /// Fills `Selection::input` if an update will need it.
+  void copy_input() {
+    const bool has_times = team_.any(kept_.times.exists());
+    // Few of the runs on a prepared directory count its lines if they have no values.
+    const bool is_spare = options_.is_for_any_run && !team_.any(kept_.values.exists());
+    if (!options_.is_updatable || !options_.needs_lines(has_times, has_returns_) || is_spare) return;
+    const data::TimeScale scale(times_of(kept_, team_).sample(/*with_extremes=*/false));
+    space_.for_each_batch(kept_.size, [&](EntryIndex begin, EntryIndex end) {
+      Triples batch = kept_.read(begin, end);
+      for (std::int64_t& time : batch.times)
+        time = scale.is_valid(time) ? data::to_ticks(data::in_seconds(scale, time)) : data::kMissingTime;
+      std::ranges::replace(batch.values, prepared::kMissingValue, 1.0F);
+      result_.input.append(std::move(batch));
+    });
   }
 
   [[nodiscard]] EntryColumns& kept() noexcept { return kept_; }
@@ -85,16 +122,24 @@ class Selector {
     capping.report(id_text_, counts_);
   }
 
-  /// Removes the interactions that newer ones replace, if the options or `always_keeps_newest` ask for that. Then drops
-  /// those whose values are outside the limits.
-  void filter(bool always_keeps_newest = false) {
-    const bool keeps_newest =
-        always_keeps_newest || (options_.keeps_newest() && team_.any(kept_.values.exists() && kept_.times.exists()));
-    if (!keeps_newest && !options_.filters_values()) return;
-    add_step(keeps_newest || options_.hides_rejected(), [this, keeps_newest](Batch& batch) {
-      if (keeps_newest) batch.counts.merged_duplicates = keep_newest(batch.lines, batch.pool);
+  void keep_only_newest() {
+    add_step(true, [](Batch& batch) {
+      batch.counts.merged_duplicates = keep_newest(batch.lines, batch.pool);
       batch.parts.resize(batch.lines.size());
-      if (options_.filters_values()) drop_by_value(batch);
+    });
+  }
+
+  /// Removes the interactions that newer ones replace, if the options ask for that. Then drops those whose values are
+  /// outside the limits.
+  void filter() {
+    const bool filters = options_.filters_values() || (has_returns_ && options_.nets_returns);
+    if (!options_.use_values && !options_.filters_values() && !has_returns_) kept_.values.discard();
+    if (options_.keeps_newest() && team_.any(kept_.values.exists()) && (filters || team_.any(kept_.times.exists())))
+      keep_only_newest();
+    if (!filters) return;
+    add_step(options_.hides_rejected(), [this](Batch& batch) {
+      drop_by_value(batch.lines.values, options_, batch.parts);
+      count_dropped(batch);
       forget_overridden_dislikes(batch.lines, options_, batch.parts, batch.pool);
     });
   }
@@ -154,24 +199,25 @@ class Selector {
     });
   }
 
-  /// Completes the earlier steps. Then subtracts product returns (negative values) from the purchases of each set.
-  void net_returns() {
+  /// Completes the earlier steps. Then subtracts product returns (negative values) from the purchases of each set. A
+  /// dislike, which only a training set can keep, is no hit either, so it leaves a held-out set like a return.
+  void net_returns(bool are_held_out = false) {
     run_steps(kept_);
     first_spared_ = kNoneSpared;
     for (EntryColumns* set : {&kept_, &result_.test, &result_.validation}) {
-      bool has_some = false;
-      if (options_.nets_returns)
-        set->values.for_each(
-            [&](std::span<const float> values) { has_some = has_some || has_negative_returns(values, options_); });
-      if (!team_.any(has_some)) continue;
-      add_step(true, [](Batch& batch) {
-        batch.counts.returned = subtract_returns(batch.lines, batch.lines.values, batch.parts, batch.pool);
-      });
-      run_steps(*set);
+      const bool nets = has_returns_ && (options_.nets_returns || are_held_out || set != &kept_);
+      if (nets && team_.any(set->values.any_of([](float value) { return value <= 0.0F; }))) {
+        add_step(true, [](Batch& batch) {
+          batch.counts.returned = subtract_returns(batch.lines, batch.lines.values, batch.parts, batch.pool);
+        });
+        run_steps(*set);
+      }
+      if (!options_.use_values) set->values.discard();
     }
   }
 
   void weigh_by_age(const data::AgeWeights& weights) {
+    run_steps(kept_);
     Column<float> weighted(space_);
     EntryIndex first = 0;
     kept_.times.for_each([&](std::span<const std::int64_t> times) {
@@ -192,14 +238,12 @@ class Selector {
  private:
   static constexpr EntryIndex kNoneSpared = std::numeric_limits<EntryIndex>::max();
 
-  /// Drops and counts the lines whose values are outside the limits. Shown events are forgotten instead.
-  void drop_by_value(Batch& batch) const {
+  /// Counts the lines whose values are outside the limits.
+  void count_dropped(Batch& batch) const {
     auto& [raw, parts, counts, pool] = batch;
-    const bool shows_events = options_.shows_events();
     for (std::size_t i = 0; i < parts.size(); ++i) {
+      if (parts[i] == Part::kTrain) continue;
       const float value = raw.values.empty() ? 1.0F : raw.values[i];
-      if (options_.accepts(value)) continue;
-      parts[i] = shows_events && EventWeights::is_shown(value) ? Part::kForgotten : Part::kDropped;
       ++(options_.is_too_low(value) ? counts.below_min_value : counts.above_max_value);
       if (options_.is_only_seen(value)) ++counts.only_seen;
     }
@@ -248,7 +292,6 @@ class Selector {
     batch.parts.assign(lines.size(), Part::kTrain);
     lines.first_never_held_out = first_spared_;
     for (const auto& step : steps_) step(batch);
-    if (!options_.use_values) lines.values = std::vector<float>();
 
     std::vector<std::pair<EntryColumns*, Triples>> pieces;
     pieces.emplace_back(&result_.test, copy_entries(lines, batch.parts, Part::kTest));
@@ -282,6 +325,7 @@ class Selector {
   /// No split holds out the lines from this position on. Spilled lines lose their positions, so they have none.
   EntryIndex first_spared_ = space_.is_spilling() ? kNoneSpared : file_.metadata.first_never_held_out;
   std::vector<std::function<void(Batch&)>> steps_;
+  bool has_returns_ = false;  ///< Whether implicit feedback has a value of 0 or less.
   bool needs_users_ = false;
   bool needs_hashes_ = false;
   std::optional<IdHashes> hashes_;
@@ -290,6 +334,9 @@ class Selector {
 };
 
 Error all_values_dropped(const std::string& what, const DataSpec& options) {
+  if (options.events.empty() && !options.filters_values())
+    return {ErrorCode::kBadInput, what + R"( have the value 0; to count every line, set data.columns.value = "none")",
+            "data.columns.value"};
   if (!options.min_value && !options.max_value)
     return {ErrorCode::kBadInput, what + " have the weight 0; give one of their types a higher weight", "data.events"};
   if (!options.max_value) return {ErrorCode::kBadInput, what + " are below the minimum value", "data.min_value"};
@@ -308,8 +355,10 @@ void require_training_part(EntryIndex entries, const BuildCounts& counts, const 
                 "data.min_count");
   }
   if (counts.returned > 0 && entries == 0)
-    throw Error(ErrorCode::kBadInput,
-                "negative weights cancel all interactions; to treat them as dislikes, set model.alpha", "model.values");
+    throw Error(
+        ErrorCode::kBadInput,
+        R"(negative values cancel all interactions; to treat them as dislikes, set model.alpha, or to count every line, set data.columns.value = "none")",
+        "model.values");
   if (entries == 0) throw Error(ErrorCode::kBadInput, "no interactions are left to train on", "data.split");
 }
 
@@ -332,7 +381,11 @@ Selection select_training(Lines& file, const DataSpec& options, const Workspace&
   Selector selector(file, options, space);
   EntryColumns& kept = selector.kept();
 
-  if (keeps_times || is_by_time(splits.test) || is_by_time(splits.validation)) selector.cap_late_times();
+  const bool uses_times =
+      (keeps_times && options.caps_late_times) || is_by_time(splits.test) || is_by_time(splits.validation);
+  if (uses_times) selector.drop_invalid_dates();
+  selector.copy_input();
+  if (uses_times) selector.cap_late_times();
   selector.cap_values();
   selector.filter();
   selector.drop_rare_items();
@@ -361,7 +414,7 @@ Selection select_training(Lines& file, const DataSpec& options, const Workspace&
 
 RawRatings training_lines(RawRatings lines, DataSpec options, ThreadPool& pool) {
   options.use_values = options.keep_times = true;
-  options.by_time = options.nets_returns = false;
+  options.by_time = options.nets_returns = options.is_implicit = false;
   options.outliers = OutlierAction::kKeep;
   options.half_life_seconds = 0.0;
   const Workspace space(pool);
@@ -388,8 +441,9 @@ Selection select_held_out(Lines& file, DataSpec options, const Workspace& space)
     CONCERTO_CHECK(!space.is_spilling(), "histories with ages are in memory");
     weights = data::AgeWeights::for_histories(all.users.in_memory(), all.times.in_memory(), options.half_life_seconds);
   }
-  selector.filter(weights && !options.use_values);
-  selector.net_returns();
+  selector.filter();
+  selector.net_returns(/*are_held_out=*/true);
+  if (weights && !options.use_values) selector.keep_only_newest();
   if (weights) selector.weigh_by_age(*weights);
   Selection result = std::move(selector).finish();
   if (!space.team().any(result.kept.size > 0) && result.counts.read > 0 && result.counts.returned == 0)

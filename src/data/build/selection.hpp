@@ -11,14 +11,16 @@
 namespace concerto::builder {
 
 struct Selection {
-  explicit Selection(const Workspace& space) : kept(space), test(space), validation(space), dropped(space) {}
+  explicit Selection(const Workspace& space)
+      : kept(space), test(space), validation(space), dropped(space), input(space) {}
 
   EntryColumns kept;
   EntryColumns test;
   EntryColumns validation;
   /// The dropped interactions. Filled only with `DataSpec::keep_left_out` or `names_unknown`.
   EntryColumns dropped;
-  BuildCounts counts;                    ///< The counts, summed over all workers.
+  EntryColumns input;  ///< With `DataSpec::needs_lines`, a copy of all lines, with their times in ticks.
+  BuildCounts counts;  ///< The counts, summed over all workers.
   std::optional<double> reference_time;  ///< With a half-life, the time in seconds from which ages were measured.
   /// Set if summed weights are to be capped. The values of `kept` have already been passed to its `survey_lines`.
   std::optional<data::PairWeightCapping> saturation{};

@@ -55,6 +55,16 @@ std::size_t count_upper_outliers(std::vector<double> descending, double origin, 
   return 0;
 }
 
+/// Returns the value beyond which one more would be an outlier, given that the first `count` values are outliers.
+float next_outlier_bound(std::span<const double> descending, std::size_t count, double origin, std::uint64_t total,
+                         bool are_ratings) {
+  constexpr double kLargest = std::numeric_limits<float>::max();
+  const bool is_scale_end = descending[count] == descending[count + gap_comparison_count(total)];
+  const double ordinary = std::max(descending[count] - origin, std::fabs(origin));
+  const double bound = origin + min_outlier_ratio(are_ratings, is_scale_end, 1) * ordinary;
+  return static_cast<float>(ordinary > 0.0 ? std::min(bound, kLargest) : kLargest);
+}
+
 }  // namespace
 
 LargestNumbers::LargestNumbers(std::uint64_t total)
@@ -99,11 +109,17 @@ OrdinaryRange ValueSurvey::range() const {
   const std::vector<double> lowest = lowest_.descending();
   const std::size_t most = max_outlier_count(count_);
   if (std::min(highest.size(), lowest.size()) <= most + gap_comparison_count(count_)) return {};
-  const std::size_t above = count_upper_outliers(highest, std::min(-lowest[most], 0.0), count_, are_ratings_);
-  std::size_t below = count_upper_outliers(lowest, std::min(-highest[most], 0.0), count_, are_ratings_);
+  const double origin_of_highest = std::min(-lowest[most], 0.0);
+  const double origin_of_lowest = std::min(-highest[most], 0.0);
+  const std::size_t above = count_upper_outliers(highest, origin_of_highest, count_, are_ratings_);
+  std::size_t below = count_upper_outliers(lowest, origin_of_lowest, count_, are_ratings_);
   // Do not cap low weights if that would turn a negative weight into a positive one.
-  if (!are_ratings_ && lowest[below] <= 0.0) below = 0;
-  return {static_cast<float>(-lowest[below]), static_cast<float>(highest[above]), above + below > 0};
+  const bool caps_low = are_ratings_ || lowest[below] > 0.0;
+  if (!caps_low) below = 0;
+  OrdinaryRange range{static_cast<float>(-lowest[below]), static_cast<float>(highest[above]), above + below > 0};
+  range.ceiling = next_outlier_bound(highest, above, origin_of_highest, count_, are_ratings_);
+  if (caps_low) range.floor = -next_outlier_bound(lowest, below, origin_of_lowest, count_, are_ratings_);
+  return range;
 }
 
 OrdinaryRange ordinary_range(std::span<const float> values, bool are_ratings) {

@@ -40,7 +40,14 @@ struct OrdinaryRange {
   float low = 0.0F;
   float high = 0.0F;
   bool has_outliers = false;
+  /// A further value would be an outlier if it were below `floor` or above `ceiling`.
+  float floor = std::numeric_limits<float>::lowest();
+  float ceiling = std::numeric_limits<float>::max();
 
+  /// Returns `value`, or the nearest ordinary value if it is beyond `floor` or `ceiling`.
+  [[nodiscard]] float capped(float value) const noexcept {
+    return value > ceiling ? high : value < floor ? low : value;
+  }
   /// Returns how far `value` lies outside the range, or 0 if it is inside.
   [[nodiscard]] double excess(float value) const noexcept;
 };

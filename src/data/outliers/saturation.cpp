@@ -55,9 +55,12 @@ void PairWeightCapping::survey_sums(const CompressedRows& by_user) {
   }
 }
 
-void PairWeightCapping::set_previous_sums(const CompressedRows& earlier, float highest) {
+void PairWeightCapping::reuse_limits(std::span<const float, 4> limits, const CompressedRows& earlier) {
   earlier_ = earlier;
-  highest_earlier_ = highest;
+  limit_ = std::max(limits[0], largest_line_);
+  ordinary_ = std::max(limits[1], largest_line_);
+  crawler_total_ = limits[2];
+  ordinary_total_ = limits[3];
 }
 
 void PairWeightCapping::find_crawlers(std::uint64_t users) {
@@ -73,7 +76,11 @@ void PairWeightCapping::find_crawlers(std::uint64_t users) {
   for (std::size_t bin = kBins; bin-- > 0 && above <= kMostCrawlers;) {
     if (totals_.users[bin] == 0) continue;
     const float total = totals_.largest[bin];
-    if (heavier > kLeastShare * all && heavier > kLeastGap * total) ordinary_total_ = total;
+    const float least = std::max(static_cast<float>(kLeastShare * all), kLeastGap * total);
+    if (above == 0 || heavier > least) {
+      crawler_total_ = least;
+      ordinary_total_ = total;
+    }
     heavier = total;
     above += totals_.users[bin];
   }
@@ -91,11 +98,11 @@ bool PairWeightCapping::detect_extremes() {
   std::size_t bin = kBins - 1;
   for (std::uint64_t above = counts[bin]; above <= most_above;) above += counts[--bin];
   largest_line_ = team_.max(largest_line_);
-  ordinary_ = std::max(largest_line_, highest_earlier_);
+  ordinary_ = largest_line_;
   limit_ = std::max({kTimesTheUsers * largest[bin], kLeastLines * team_.min(smallest_line_), ordinary_});
   for (const float sum : largest) ordinary_ = sum > limit_ ? ordinary_ : std::max(ordinary_, sum);
   find_crawlers(users);
-  return std::ranges::max(largest) > limit_ || std::ranges::max(totals_.largest) > ordinary_total_;
+  return std::ranges::max(largest) > limit_ || std::ranges::max(totals_.largest) > crawler_total_;
 }
 
 void PairWeightCapping::CappedSums::add(const CappedSums& more) noexcept {
@@ -109,7 +116,7 @@ PairWeightCapping::CappedSums PairWeightCapping::cap(const CompressedRows& by_us
   CappedSums capped;
   for (RowIndex user = 0; user < by_user.rows && !sums.empty(); ++user) {
     const std::span<float> own = sums.subspan(by_user.offsets[user], by_user.count(user));
-    const float of_crawler = sum_positive_weights(own) > ordinary_total_
+    const float of_crawler = sum_positive_weights(own) > crawler_total_
                                  ? std::max(ordinary_total_ / static_cast<float>(own.size()), largest_line_)
                                  : std::numeric_limits<float>::infinity();
     for (std::size_t k = 0; k < own.size(); ++k) {

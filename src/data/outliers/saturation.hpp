@@ -17,6 +17,7 @@
 #include <limits>
 #include <span>
 #include <string>
+#include <vector>
 
 #include "data/outliers/capping.hpp"
 
@@ -36,10 +37,12 @@ class PairWeightCapping {
   /// Records the weights of input lines. An empty `values` means that each line has the weight 1.
   void survey_lines(std::span<const float> values);
   void survey_sums(const CompressedRows& by_user);
-  /// Prepares for an update of a trained model. No sum is then lowered below its value in `earlier`, and sums up to
-  /// `highest` do not count as extreme.
-  void set_previous_sums(const CompressedRows& earlier, float highest);
   [[nodiscard]] bool detect_extremes();
+  /// Returns the limits that `detect_extremes` has found.
+  [[nodiscard]] std::vector<float> limits() const { return {limit_, ordinary_, crawler_total_, ordinary_total_}; }
+  /// Takes the place of `survey_sums` and `detect_extremes` in an update, with the `limits` of the training. No sum is
+  /// then lowered below its value in `earlier`.
+  void reuse_limits(std::span<const float, 4> limits, const CompressedRows& earlier);
 
   /// The number of sums that were capped, and the largest of them.
   struct CappedSums {
@@ -81,12 +84,13 @@ class PairWeightCapping {
   float smallest_line_ = std::numeric_limits<float>::max();
   float largest_line_ = 0.0F;
   CompressedRows earlier_;
-  float highest_earlier_ = 0.0F;
+
   Histogram largest_sums_;
   Histogram totals_;
-  float limit_ = std::numeric_limits<float>::infinity();
+  float limit_ = std::numeric_limits<float>::max();
   float ordinary_ = 0.0F;
-  float ordinary_total_ = std::numeric_limits<float>::infinity();
+  float crawler_total_ = std::numeric_limits<float>::max();  ///< A user with more weight than this is a crawler.
+  float ordinary_total_ = 0.0F;
 };
 
 }  // namespace concerto::data

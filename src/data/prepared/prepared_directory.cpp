@@ -389,8 +389,9 @@ CompressedRows PreparedDirectory::map(const Matrix& matrix, bool is_streamed, st
   return all;
 }
 
-std::vector<std::int64_t> PreparedDirectory::times(const RowLengths& by_user, std::span<const RowRange> rows) const {
-  return numbers<std::int64_t>(by_user, "by_user.times", open_file("by_user.times").get(), rows);
+std::vector<std::int64_t> PreparedDirectory::times(const RowLengths& by_user, std::span<const RowRange> rows,
+                                                   const std::string& matrix) const {
+  return numbers<std::int64_t>(by_user, matrix + ".times", open_file(matrix + ".times").get(), rows);
 }
 
 std::vector<std::uint32_t> PreparedDirectory::places(const RowLengths& by_user, std::span<const RowRange> rows) const {

@@ -57,7 +57,8 @@ class PreparedDirectory {
   /// keeps. With `is_streamed`, the entries do not stay in resident memory after they are verified.
   [[nodiscard]] CompressedRows map(const Matrix& matrix, bool is_streamed, std::vector<MappedFile>& mappings) const;
   /// Returns EntryTimes::times for these whole chunks of users.
-  [[nodiscard]] std::vector<std::int64_t> times(const RowLengths& by_user, std::span<const RowRange> rows) const;
+  [[nodiscard]] std::vector<std::int64_t> times(const RowLengths& by_user, std::span<const RowRange> rows,
+                                                const std::string& matrix = "by_user") const;
   /// Returns EntryTimes::places likewise.
   [[nodiscard]] std::vector<std::uint32_t> places(const RowLengths& by_user, std::span<const RowRange> rows) const;
   /// The held-out entries of unknown users or items. They stay in their file.

@@ -20,6 +20,9 @@ inline constexpr const char* kTestPart = "test";
 inline constexpr const char* kValidationPart = "validation";
 inline constexpr const char* kLeftOutPart = "left_out";
 inline constexpr const char* kLeftOutLines = "left_out.lines";
+inline constexpr const char* kInputPart = "input";  ///< With the next file, it holds the `InputLines`.
+inline constexpr const char* kInputLines = "input.lines";
+inline constexpr const char* kDateOrderName = "date_order";
 inline constexpr const char* kSourceLines = "source.lines";
 /// A file of lines has a checksum for each block of this size, or one for all.
 inline constexpr std::uint64_t kBlockBytes = std::uint64_t{128} << 10U;
@@ -35,7 +38,9 @@ inline constexpr auto kFileNames = std::to_array<std::string_view>(
     {kHeaderName,        "users.ids",      "items.ids",       "by_user.offsets", "by_user.columns",  "by_user.values",
      "by_user.times",    "by_user.places", "by_item.offsets", "by_item.columns", "by_item.values",   "test.offsets",
      "test.columns",     "test.values",    "test.unknown",    "test.names",      "left_out.offsets", "left_out.columns",
-     "left_out.unknown", kLeftOutLines,    kSourceLines,      kMergedName,       kRecordName,        kPairsName});
+     "left_out.unknown", kLeftOutLines,    kSourceLines,      kMergedName,       kRecordName,        kPairsName,
+     "input.offsets",    "input.columns",  "input.values",    "input.times",     "input.unknown",    kInputLines,
+     kDateOrderName});
 
 struct FileRecord {
   std::string name;

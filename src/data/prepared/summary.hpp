@@ -16,14 +16,13 @@ namespace concerto {
 /// Statistics of a test set, collected while it is built.
 struct PreparedTestFacts {
   EntryIndex entries = 0;
-  EntryIndex known = 0;     ///< Interactions whose user and item both occur in the training data.
-  EntryIndex dislikes = 0;  ///< The interactions counted in `known` whose value is 0 or less.
+  EntryIndex known = 0;  ///< Interactions whose user and item both occur in the training data.
   /// The pairs counted in `known` that are also in the training set. Not counted if the test set was split from the
   /// training input.
   EntryIndex trained = 0;
-  IdMatch user_ids;  ///< `user_ids`, `item_ids` and `not_positive` have the same meaning as in `HeldOut`.
+  IdMatch user_ids;  ///< `user_ids` and `item_ids` have the same meaning as in `HeldOut`.
   IdMatch item_ids;
-  EntryIndex not_positive = 0;
+
   EntryIndex merged = 0;  ///< The number of duplicates that were merged in a separate test file.
 };
 

@@ -1,6 +1,7 @@
 // Iterates over a column of timestamps that may be in memory, on disk, or divided among the members of a team.
 #pragma once
 
+#include <cmath>
 #include <cstdint>
 #include <functional>
 #include <span>
@@ -8,6 +9,7 @@
 
 #include "base/team.hpp"
 #include "table/text/time_scale.hpp"
+#include "table/text/times.hpp"
 
 namespace concerto::data {
 
@@ -31,6 +33,14 @@ struct TimeBatches {
 [[nodiscard]] inline double in_seconds(const TimeScale& scale, std::int64_t time) {
   constexpr std::int64_t kYear2255 = 9'000'000'000;
   return scale.is_unix_time() && time >= 0 && time < kYear2255 ? static_cast<double>(time) : scale.seconds(time);
+}
+
+/// Converts between seconds and ticks, which are microseconds. A time without a timestamp stays one.
+[[nodiscard]] inline std::int64_t to_ticks(double seconds) noexcept {
+  return std::llround(seconds * kTicksPerSecond);
+}
+[[nodiscard]] constexpr double to_seconds(std::int64_t ticks) noexcept {
+  return static_cast<double>(ticks) / kTicksPerSecond;
 }
 
 }  // namespace concerto::data

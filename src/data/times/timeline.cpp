@@ -174,7 +174,7 @@ std::vector<DatedPair> dated_pairs(const RawRatings& raw, const IdMap& users, co
   const std::vector<double> seconds = times_to_seconds(raw.times);
   std::vector<DatedPair> pairs;
   for (std::size_t k = 0; k < raw.size(); ++k) {
-    if (!raw.values.empty() && (!rules.accepts(raw.values[k]) || (rules.nets_returns && raw.values[k] < 0.0F)))
+    if (!raw.values.empty() && (!rules.accepts(raw.values[k]) || (rules.nets_returns && raw.values[k] <= 0.0F)))
       continue;
     pairs.push_back({user_rows.row(raw.users.values[k]), item_rows.row(raw.items.values[k]),
                      seconds.empty() || seconds[k] <= kUndated ? undated : seconds[k]});

@@ -13,7 +13,6 @@
 
 #include "data/times/timeline.hpp"
 #include "load/user_items.hpp"
-#include "load/value_checks.hpp"
 #include "model/adjustments.hpp"
 #include "model/losses.hpp"
 
@@ -54,19 +53,25 @@ void merge_recent(const Catalog& catalog, std::vector<RecentEntry> entries, Blen
   std::ranges::stable_sort(entries, {}, &RecentEntry::seconds);
   record_recent_items(catalog, entries, blend);
   std::map<RowIndex, std::pair<float, double>> merged;  // Each item's value and position in time.
+  Triples lines;
+  for (const RecentEntry& entry : entries) {
+    lines.items.push_back(entry.item);
+    lines.values.push_back(entry.is_folded ? entry.value.value_or(1.0F) : 0.0F);
+  }
+  const std::vector<float> net = net_values(rules, std::move(lines));
   double place = 0.0;
   for (std::size_t k = entries.size(); k-- > 0;) {
     const auto& [item, value, seconds, may_hide, is_learned, is_folded] = entries[k];
     if (!is_implicit && !value)
       throw Error(ErrorCode::kBadInput, "a rating model needs a value for each interaction", "recent");
     if (k + 1 < entries.size() && (seconds == RecentEntry::kNow || seconds < entries[k + 1].seconds)) --place;
-    const bool counts = is_folded && (!value || rules.accepts(*value));
+    const bool counts = is_folded && (!value || rules.accepts(*value)) && (net[k] > 0.0F || !rules.nets_returns);
     if (!counts || (is_implicit && merged.size() == kMostRecentItems)) continue;
-    const float weight = rules.use_values ? value.value_or(1.0F) : 1.0F;
+    const float weight = rules.use_values ? net[k] : 1.0F;
     const auto [at, is_new] = merged.try_emplace(item, weight, place);
     if (!is_new && rules.use_values && rules.duplicates == Duplicates::kSum) at->second.first += weight;
   }
-  if (rules.nets_returns) std::erase_if(merged, [](const auto& one) { return one.second.first <= 0.0F; });
+
   user.row = {1, catalog.ids(Side::kItems).size(), {0, merged.size()}, {}, {}};
   std::vector<double> places;
   for (const auto& [item, entry] : merged) {
@@ -74,7 +79,7 @@ void merge_recent(const Catalog& catalog, std::vector<RecentEntry> entries, Blen
     user.row.values.push_back(entry.first);
     places.push_back(entry.second);
   }
-  require_weights(user.row.view(), catalog.model().objective, "recent");
+
   const double recency = adjustments_of(catalog.model()).recency;
   if (is_implicit) data::weigh_by_recency(user.row, places, recency > 0.0 ? recency : 1.0);
 }

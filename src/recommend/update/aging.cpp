@@ -1,4 +1,4 @@
-// Advances the end of the log, and decays weights and own counts in an update (see aging.hpp).
+// See aging.hpp.
 #include "recommend/update/aging.hpp"
 
 #include <algorithm>
@@ -6,13 +6,9 @@
 #include <ctime>
 #include <limits>
 #include <set>
-#include <utility>
 
 #include <fmt/format.h>
 
-#include "base/system/pages.hpp"
-#include "data/read_ahead.hpp"
-#include "data/times/age_weights.hpp"
 #include "data/times/timeline.hpp"
 #include "load/provenance.hpp"
 #include "model/adjustments.hpp"
@@ -90,69 +86,17 @@ UpdatedLogEnd advance_log_end(const data::LogEnd& log, unsigned doubts, const Ra
   return doubts >= kMostDoubts ? at(added.seconds) : UpdatedLogEnd{log, doubts + 1};
 }
 
-/// Returns the own counts of the earlier interactions, decayed to the new end of the log.
-std::vector<float> decayed_own_counts(const Model& old, const CompressedRows& all, const data::RepeatCountRule& days) {
-  const CompressedRows& before = adjustments_of(old).own_counts.rows;
-  const float faded = days.weight(history_end_time(old).seconds);
-  std::vector<float> counts(all.entries());
-  stream_rows(before, [&](RowRange users) {
-    for (RowIndex user = users.begin; user < users.end; ++user) {
-      for (EntryIndex e = before.offsets[user]; e < before.offsets[user + 1]; ++e) {
-        if (const auto pair = data::entries_of_pair(all, user, before.columns[e]); !pair.empty())
-          counts[static_cast<std::size_t>(pair.data() - all.columns.data())] += faded * before.values[e];
-      }
-    }
-  });
-  return counts;
-}
-
-/// Adds the days of the new interactions to `counts`. `seconds` has the timestamps of the earlier ones, or is empty.
-void add_day_counts(std::vector<data::DatedPair> added, const CompressedRows& all, std::span<const double> seconds,
-                    const data::RepeatCountRule& days, std::span<float> counts) {
-  std::ranges::sort(added, {}, [](const data::DatedPair& one) { return std::tuple(one.user, one.item, one.time); });
-  for (std::size_t k = 0; k < added.size(); ++k) {
-    const auto& [user, item, time] = added[k];
-    const std::span<const RowIndex> pair = data::entries_of_pair(all, user, item);
-    if (pair.empty()) continue;
-    const auto entry = static_cast<std::size_t>(&pair.back() - all.columns.data());
-    if (all.value(entry) < 0.0F || (!seconds.empty() && days.increment(seconds[entry], time) == 0.0F)) continue;
-    const bool is_same_pair = k > 0 && added[k - 1].user == user && added[k - 1].item == item;
-    counts[entry] += days.increment(is_same_pair ? added[k - 1].time : data::kUndated, time);
-  }
-}
-
-/// Returns the timestamps that the interactions in `all` had before the update.
-std::vector<double> earlier_times(const Model& old, const Model& model, const CompressedRows& all,
-                                  const RawRatings& history, ThreadPool& pool) {
-  const SharedTimestamps& stored = adjustments_of(old).seconds;
-  std::vector<double> seconds(all.entries(), data::kUndated);
-  if (old.seen && stored) {
-    const CompressedRows& before = old.seen->trained.rows;
-    stream_rows(before, [&](RowRange users) {
-      for (RowIndex user = users.begin; user < users.end; ++user) {
-        for (EntryIndex e = before.offsets[user]; e < before.offsets[user + 1]; ++e)
-          data::update_latest_time(all, user, before.columns[e], (*stored)[e], seconds);
-      }
-      drop_file_pages(std::as_bytes(*stored));
-    });
-    return seconds;
-  }
-  if (history.times.empty())
-    throw Error(ErrorCode::kBadInput,
-                "model.trend and model.recency need the times of the earlier interactions; add a time column",
-                "history");
-  for (const auto& [user, item, time] :
-       data::dated_pairs(history, model.user_ids, model.item_ids, history_rules(old, history), data::kUndated, pool))
-    data::update_latest_time(all, user, item, time, seconds);
-  return seconds;
-}
-
 }  // namespace
 
+data::LogEnd log_end_of_history(const Model& old, const RawRatings* history) {
+  const data::LogEnd end = history_end_time(old);
+  return end.seconds > data::kUndated || history == nullptr
+             ? end
+             : data::HourlyCounts(data::times_to_seconds(history->times)).end();
+}
+
 UpdatedLogEnd log_end_after_update(const Model& old, const UpdateData& data, const Log& log) {
-  data::LogEnd before = history_end_time(old);
-  if (before.seconds <= data::kUndated && !old.seen)
-    before = data::HourlyCounts(data::times_to_seconds(data.history->times)).end();
+  const data::LogEnd before = log_end_of_history(old, data.history);
   const unsigned doubts = old.trained.log_end ? old.trained.log_end->doubts : 0;
   const std::vector<double> seconds = data::times_to_seconds(data.added.times);
   UpdatedLogEnd result = advance_log_end(before, doubts, data.added, seconds);
@@ -173,92 +117,7 @@ UpdatedLogEnd log_end_after_update(const Model& old, const UpdateData& data, con
       result.far_updates > doubts
           ? ", or ignore this if the log has paused, because the third such update in a row moves its end"
           : ""));
-  // Interactions after `end` get the update's latest timestamp that is not after `end`. If there is none, they all get
-  // its latest timestamp.
-  std::size_t latest = 0;
-  const auto place = [&](std::size_t k) { return std::pair(seconds[k] <= end, seconds[k]); };
-  for (std::size_t k = 0; k < seconds.size(); ++k) {
-    if (seconds[latest] <= data::kUndated || (seconds[k] > data::kUndated && place(k) > place(latest))) latest = k;
-  }
-  std::vector<std::int64_t>& times = result.capped.emplace(data.added).times;
-  for (std::size_t k = 0; k < times.size(); ++k) times[k] = data.added.times[seconds[k] > end ? latest : k];
   return result;
-}
-
-DecayFactors compute_decay_factors(const Model& old, const UpdateData& data, double end, const Log& log) {
-  constexpr double kNoticeableGap = 7.0;  // In half-lives. The weights then differ by a factor of 128.
-  const double half_life = history_rules(old, data.added).half_life_seconds;
-  if (half_life == 0.0) return {};
-  const auto newest_of = [&](const RawRatings& raw, const std::string& name) -> std::optional<double> {
-    if (!std::ranges::all_of(raw.times, data::is_missing_time))
-      return std::min(data::AgeWeights::for_histories(raw.users.values, raw.times, half_life).newest(), end);
-    log.warn(name +
-             ": there are no timestamps, so these interactions count as the newest ones; add a time column for "
-             "model.half_life");
-    return std::nullopt;
-  };
-  const std::optional<double> added = newest_of(data.added, data.name);
-  const std::optional<double> earlier = old.seen ? old.reference_time : newest_of(*data.history, "history");
-  if (old.seen && !earlier && added) {
-    log.warn(
-        "the model does not record the time of its weights, so its interactions age only from this update on; train it "
-        "again for exact weights");
-  }
-  if (!earlier || !added) return {earlier ? earlier : added};
-  const double gap = (*added - *earlier) / half_life;
-  const std::string fact = fmt::format("the newest timestamp is {:.0f} half-lives {} that of the model", std::fabs(gap),
-                                       gap > 0.0 ? "after" : "before");
-  if (gap > kLargestAgingGap) {
-    throw Error(
-        ErrorCode::kBadInput,
-        fact + ", which would forget all earlier interactions; correct the timestamps, or train the model again",
-        data.name);
-  }
-  if (std::fabs(gap) > kNoticeableGap)
-    log.warn(
-        fmt::format("{}: {}, so the older interactions have almost no weight; check the timestamps", data.name, fact));
-  const auto faded = static_cast<float>(std::exp2(-std::fabs(gap)));
-  return gap > 0.0 ? DecayFactors{added, faded, 1.0F} : DecayFactors{earlier, 1.0F, faded};
-}
-
-std::vector<float> update_times(const Model& old, const Model& model, const UpdateData& data, DatedRows& all,
-                                ThreadPool& pool, const Log& log) {
-  const Adjustments& adjustments = adjustments_of(old);
-  if (!old.adjustments && (!old.config->model.trend.empty() || old.config->model.recency > 0.0))
-    log.warn(
-        "the trend and recency are not updated, because an earlier version has rewritten this model; train it again");
-  const bool has_counts = adjustments.own_counts.owner != nullptr;
-  if (!adjustments.uses_times() && !has_counts) return {};
-  if (adjustments.repeats.weight > 0.0 && !has_counts)
-    log.warn("the lists have no own counts, because the model was saved without its seen items; train it again");
-  const CompressedRows& pairs = all.by_user.rows;
-  const double end = all.end.seconds;
-  std::vector<data::DatedPair> added = data::dated_pairs(data.added, model.user_ids, model.item_ids,
-                                                         history_rules(old, data.added), data::kUndated, pool);
-  const auto is_undated = [](const data::DatedPair& one) { return one.time <= data::kUndated; };
-  const bool has_undated = std::ranges::any_of(added, is_undated);
-  for (data::DatedPair& one : added) one.time = is_undated(one) ? end + 1.0 : std::min(one.time, end);
-  if (has_undated) all.end.seconds = end + 1.0;
-
-  std::vector<double> seconds;
-  if (adjustments.uses_times()) seconds = earlier_times(old, model, pairs, *data.history, pool);
-  std::vector<float> counts;
-  if (has_counts) {
-    const data::RepeatCountRule days{end, adjustments.repeats.half_life};
-    add_day_counts(added, pairs, seconds, days, counts = decayed_own_counts(old, pairs, days));
-  }
-  if (seconds.empty()) return counts;
-  if (has_undated) {
-    log.warn(data.name + ": interactions without a timestamp count as the newest ones; add their times");
-  } else if (!added.empty()) {
-    const auto [first, last] = std::ranges::minmax(added, {}, &data::DatedPair::time);
-    const double oldest = data::latest_fraction_start(seconds, 1.0);
-    if (last.time < oldest || first.time > 2.0 * std::ranges::max(seconds) - oldest)
-      log.warn(data.name + ": the timestamps are far from those of the model; check that they have the same unit");
-  }
-  for (const auto& [user, item, time] : added) data::update_latest_time(pairs, user, item, time, seconds);
-  all.seconds = std::make_shared<const std::vector<double>>(std::move(seconds));
-  return counts;
 }
 
 }  // namespace concerto

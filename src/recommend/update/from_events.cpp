@@ -15,7 +15,6 @@
 #include "recommend/histories.hpp"
 #include "recommend/request/live_users.hpp"
 #include "recommend/update/aging.hpp"
-#include "recommend/update/known_input.hpp"
 #include "recommend/update/removal.hpp"
 #include "recommend/update/update.hpp"
 #include "table/text/times.hpp"
@@ -112,8 +111,8 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
   Model model = old;
   model.lineage = Lineage::derived_from(old.lineage);
   const std::vector<std::string> erased = users_to_remove(old, state);
-  const std::string digest = digest_of_input(data.added);
-  RawRatings added = skips_known_input(old, data, digest, pool, log) ? RawRatings() : data.added;
+  RawRatings added = data.added;
+  const EntryIndex events = stored.interactions.size();
   if (stored.events == 0 && erased.empty() && added.size() == 0) return model;
   if (!erased.empty()) model = without_ids(old, erased, {}, pool, log, /*is_lasting=*/false);
   release_freed_memory();
@@ -128,8 +127,8 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
     add_interactions(history, {{}, state});
     model = learn_interactions(model,
                                {added, data.added.size() > 0 ? data.name : store.address(),
-                                data.history != nullptr ? &history : nullptr, false, data.backend},
-                               digest, pool, log);
+                                data.history != nullptr ? &history : nullptr, data.backend, events},
+                               pool, log);
     apply_removals(model, old.trained.removed, pool, log);
   }
   model.config = old.config;

@@ -9,6 +9,7 @@
 #include "base/system/pages.hpp"
 #include "compute/row_copies.hpp"
 #include "data/extended_ids.hpp"
+#include "data/input_lines.hpp"
 #include "data/near_ids.hpp"
 #include "data/pair_sample.hpp"
 #include "data/partition.hpp"
@@ -58,6 +59,12 @@ struct RemainingRows {
       if (kept.offsets.size() % kRowsBetweenDrops == 0) drop_pages(matrix);
     }
     return kept;
+  }
+
+  /// Returns false if `id` is in `before`, the map that this was made from, and is removed.
+  [[nodiscard]] bool keeps(const IdMap& before, const std::string& id) const {
+    const std::optional<RowIndex> row = before.find(id);
+    return !row || places[*row] != kNoRow;
   }
 
   /// Wraps a reader of the old rows in one that reads the remaining rows on demand.
@@ -116,6 +123,23 @@ RemainingRows remove_rows(Model& model, Side side, std::span<const std::string> 
   return remaining;
 }
 
+/// Returns the elements of `times`, which is empty or has one for each entry of `pairs`, whose user and item remain.
+template <class Time>
+std::vector<Time> remaining_times(const CompressedRows& pairs, std::span<const Time> times, const RemainingRows& users,
+                                  const RemainingRows& items) {
+  std::vector<Time> kept;
+  kept.reserve(times.size());
+  for (RowIndex user = 0; user < pairs.rows && !times.empty(); ++user) {
+    for (EntryIndex e = pairs.offsets[user]; e < pairs.offsets[user + 1]; ++e) {
+      if (users.places[user] != kNoRow && items.places[pairs.columns[e]] != kNoRow) kept.push_back(times[e]);
+    }
+    if (user % kRowsBetweenDrops != 0) continue;
+    drop_pages(pairs);
+    drop_file_pages(std::as_bytes(times));
+  }
+  return kept;
+}
+
 void remap_adjustments(const Model& old, const RemainingRows& users, const RemainingRows& items, Model& model) {
   Adjustments& kept = mutable_adjustments(model);
   if (kept.trained_users)
@@ -132,19 +156,8 @@ void remap_adjustments(const Model& old, const RemainingRows& users, const Remai
   }
   if (kept.own_counts.owner) kept.own_counts = SharedRows(items.remap_matrix(kept.own_counts.rows, users.sources));
   if (!kept.seconds || !old.seen) return;
-  const CompressedRows& pairs = old.seen->trained.rows;
-  std::vector<double> seconds;
-  seconds.reserve(pairs.entries());
-  for (RowIndex user = 0; user < pairs.rows; ++user) {
-    for (EntryIndex e = pairs.offsets[user]; e < pairs.offsets[user + 1]; ++e) {
-      if (users.places[user] != kNoRow && items.places[pairs.columns[e]] != kNoRow)
-        seconds.push_back((*kept.seconds)[e]);
-    }
-    if (user % kRowsBetweenDrops != 0) continue;
-    drop_pages(pairs);
-    drop_file_pages(std::as_bytes(*kept.seconds));
-  }
-  kept.seconds = std::make_shared<const std::vector<double>>(std::move(seconds));
+  kept.seconds =
+      std::make_shared<const std::vector<double>>(remaining_times(old.seen->trained.rows, *kept.seconds, users, items));
 }
 
 }  // namespace
@@ -173,6 +186,16 @@ Model without_ids(const Model& old, std::span<const std::string> users, std::spa
     if (before.items.rows > 0) {
       seen.untrained = {of_items.remap_matrix(before.items.view(), rows), other_users.ids, other_items.ids,
                         other_items.remap_matrix(before.other_pairs.view(), rows)};
+    }
+    if (const InputLines* lines = old.seen->lines.get()) {
+      const CompressedRows& all = lines->by_user.rows;
+      InputLines kept(of_items.remap_matrix(all, of_users.sources),
+                      remaining_times(all, lines->times, of_users, of_items), lines->others);
+      kept.keep_others([&](Side side, const std::string& id) {
+        return side == Side::kUsers ? of_users.keeps(old.user_ids, id) && other_users.keeps(before.other_users, id)
+                                    : of_items.keeps(old.item_ids, id) && other_items.keeps(before.other_items, id);
+      });
+      seen.lines = std::make_shared<const InputLines>(std::move(kept));
     }
     model.item_counts.resize(model.items.rows());
     for (const RowIndex item : seen.trained.rows.columns) ++model.item_counts[item];

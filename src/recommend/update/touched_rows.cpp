@@ -280,7 +280,8 @@ class UpdatedSide {
     // The difference between SGD's row and the exact solution must fade as the row gains interactions. The exponent was
     // chosen on validation sets of MovieLens.
     for (RowIndex k = rows.begin; touched_.stopped_early && k < rows.end; ++k) {
-      const float earlier = static_cast<float>(before.count(k)) / static_cast<float>(all.count(k));
+      const float earlier =
+          static_cast<float>(before.count(k)) / static_cast<float>(std::max<EntryIndex>(all.count(k), 1));
       for (float& value : gathered_.row(k)) value *= earlier * earlier;
       if (solved.shape().biases) gathered_.biases()[k] *= earlier * earlier;
     }

@@ -22,22 +22,20 @@ struct UpdateData {
   const RawRatings& added;
   std::string name;                     ///< The name of `added` in messages.
   const RawRatings* history = nullptr;  ///< All earlier interactions, for a model that does not store them.
-  bool learns_again = false;            ///< Whether to learn `added` even if the model has already learned it.
   /// Like compute.backend, but "auto" uses a GPU only for an update that would take the CPU more than a second.
   std::string backend = "cpu";
+  EntryIndex events = 0;  ///< How many of the last lines of `added` are stored events, which are always new.
 };
 
 /// Returns the updated model, which stores the earlier and the new interactions as seen. Returns a plain copy if the
-/// input is skipped because the model has already learned it.
+/// input changes nothing.
 ///
 /// Throws Error{kBadInput} if the earlier interactions are missing or the new ones are invalid, and Error{kUnsupported}
 /// for a non-negative model with more than 1,024 factors.
 [[nodiscard]] Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, const Log& log);
 
-/// Updates a model like `updated_model`, but without checking whether it has already learned the input. The model
-/// records `digest`, unless that is empty.
-[[nodiscard]] Model learn_interactions(const Model& old, const UpdateData& given, const std::string& digest,
-                                       ThreadPool& pool, const Log& log);
+/// Updates a model like `updated_model`, but leaves its record of removals unchanged.
+[[nodiscard]] Model learn_interactions(const Model& old, const UpdateData& data, ThreadPool& pool, const Log& log);
 
 /// Updates a model from the event store at `address`. Removes the erased users, and learns the events that the model
 /// lacks together with `data.added`, which may be empty. The result records how far the store was read, and is a plain

@@ -214,6 +214,21 @@ int name_score(std::string_view name, ColumnRole role) {
   return role == ColumnRole::kValue ? value_score(name) : time_score(name);
 }
 
+bool is_name_of_ratings(std::string_view name) {
+  const std::string key = name_key(name);
+  return key == "overall" || key == "rate" ||
+         std::ranges::any_of(std::array{"rating", "stars", "score", "grade", "vote", "bewertung"},
+                             [&](const char* word) { return key.find(word) != std::string::npos; });
+}
+
+bool is_name_of_counts(std::string_view name) {
+  return !is_name_of_ratings(name) &&
+         has_listed_word(name,
+                         "quantityordered quantity quantities qty units count counts cnt playcount play plays listens "
+                         "streams click "
+                         "clicks view views pageviews visits downloads purchases frequency freq menge anzahl cantidad");
+}
+
 int list_name_score(std::string_view name, ColumnRole role) {
   std::vector<std::string_view> known(known_names(role).begin(), known_names(role).end());
   if (role == ColumnRole::kItem) {

@@ -17,6 +17,10 @@ enum class ColumnRole : std::uint8_t { kUser, kItem, kValue, kTime };
 [[nodiscard]] std::span<const std::string_view> known_names(ColumnRole role);
 [[nodiscard]] bool is_known_name(std::string_view name, ColumnRole role);
 
+/// Whether the name of a value column means ratings, or else counts, as "quantity" and "plays" do.
+[[nodiscard]] bool is_name_of_ratings(std::string_view name);
+[[nodiscard]] bool is_name_of_counts(std::string_view name);
+
 /// Returns the normalized form in which names are compared. "User-ID" and "user_id:token" both become "userid".
 [[nodiscard]] std::string name_key(std::string_view name);
 

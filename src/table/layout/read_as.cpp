@@ -49,6 +49,7 @@ std::string describe(const ReadAs& read_as) {
     if (read_as.ignored.size() > kMostNamed) ignored += ", ...";
     text += fmt::format(" (ignored: {})", ignored);
   }
+  if (!read_as.date_order.empty()) text += ", date order = " + read_as.date_order;
   text += "; first interaction: " + first;
   const auto append_lines = [&](std::uint64_t count, const char* what) {
     if (count > 0) text += fmt::format("; {} line{} {}", count, count == 1 ? "" : "s", what);

@@ -374,6 +374,11 @@ bool TextParser::take_time(unsigned field, std::int64_t& time) {
   const std::optional<std::int64_t> parsed = read_time(fields_[field]);
   time = parsed.value_or(kMissingTime);
   if (parsed || is_missing_time_cell(fields_[field])) return true;
+  if (rules_.missing != MissingEntries::kSkip) {  // The reader decides at the end whether these are too many.
+    if (facts_.bad_dates++ == 0)
+      facts_.first_bad_date = {facts_.lines, field + 1, quote(fields_[field]) + " " + kNoTimestamp};
+    return false;
+  }
   reject_line(field + 1, quote(fields_[field]) + " " + kNoTimestamp);
   if (facts_.problem || !rules_.may_lack_times) return false;
   --facts_.skipped;  // Undo the count of `reject_line`. Times are optional, so the line is kept as if its time were

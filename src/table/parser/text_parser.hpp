@@ -59,6 +59,8 @@ struct ParseFacts {
   std::uint64_t skipped_events = 0;  ///< The number of events left out because of their type.
   std::uint64_t unreadable = 0;      ///< The number of skipped lines with a cell that could not be read.
   std::optional<LineProblem> first_unreadable;
+  std::uint64_t bad_dates = 0;  ///< The number of lines that are left out although data.missing is not "skip".
+  std::optional<LineProblem> first_bad_date;
 
   // The reasons for which parsing stops.
   std::optional<LineProblem> problem;

@@ -29,6 +29,7 @@
 #include "table/input/text_table.hpp"
 #include "table/parser/text_layout.hpp"
 #include "table/parser/text_parser.hpp"
+#include "table/text/times.hpp"
 
 namespace concerto::data {
 namespace {
@@ -119,7 +120,9 @@ class TextPass {
   }
 
   /// Entries, with those that were left out.
-  [[nodiscard]] std::uint64_t size() const noexcept { return entries_ + facts_.skipped + facts_.skipped_events; }
+  [[nodiscard]] std::uint64_t size() const noexcept {
+    return entries_ + facts_.skipped + facts_.skipped_events + facts_.bad_dates;
+  }
 
   /// Returns nothing if the file must be read again under the rules that `widen` gives.
   std::optional<RawRatings> finish();
@@ -136,9 +139,12 @@ class TextPass {
 
   void check_busiest_word(const IdColumn& column, std::size_t side);
   void refuse_many_unreadable() const;
+  /// Returns a sentence on the lines with unreadable dates, if there are any. Throws if they are too many to skip.
+  [[nodiscard]] std::string describe_bad_dates() const;
   void refuse_cut_number(std::string_view cut) const;
   /// Throws the error for a problem whose line is counted within this pass.
   [[noreturn]] void reject(const LineProblem& problem) const;
+  [[nodiscard]] std::string location_of(const LineProblem& problem) const;
 
   const Table& table_;
   std::unique_ptr<TableRows> rows_;
@@ -164,7 +170,7 @@ class TextPass {
   std::array<std::size_t, 2> share_with_no_number_{};  // Only that member knows the place.
 };
 
-void TextPass::reject(const LineProblem& problem) const {
+std::string TextPass::location_of(const LineProblem& problem) const {
   std::string where = rows_->format_location(problem.line);
   // The fields of JSON lines may have another order in each part.
   const FileFormat format = rules_.layout.format;
@@ -173,7 +179,11 @@ void TextPass::reject(const LineProblem& problem) const {
     where += is_named ? ": column " + quote(table_.columns[problem.field - 1].name)
                       : fmt::format(": field {}", problem.field);
   }
-  throw Error(ErrorCode::kBadInput, problem.message, where);
+  return where;
+}
+
+void TextPass::reject(const LineProblem& problem) const {
+  throw Error(ErrorCode::kBadInput, problem.message, location_of(problem));
 }
 
 /// The first share that has stopped decides for all, because a later one may have begun within a quoted field.
@@ -189,7 +199,8 @@ bool TextPass::has_every_share_ended() {
 }
 
 void TextPass::add_up_shares() {
-  for (std::uint64_t* count : {&facts_.lines, &facts_.skipped, &facts_.skipped_events, &facts_.unreadable, &entries_})
+  for (std::uint64_t* count :
+       {&facts_.lines, &facts_.skipped, &facts_.skipped_events, &facts_.unreadable, &facts_.bad_dates, &entries_})
     *count = team_.sum(*count);
   for (std::size_t side = 0; side < 2; ++side) {
     if (!rules_.is_label[side]) continue;
@@ -281,6 +292,8 @@ void TextPass::append(const TextParser& parser, double progress) {
   }
   keep_first(facts_.first_unreadable, chunk.first_unreadable);
   facts_.unreadable += chunk.unreadable;
+  keep_first(facts_.first_bad_date, chunk.first_bad_date);
+  facts_.bad_dates += chunk.bad_dates;
   entries_ += parser.size();
   facts_.lines += chunk.lines;
   facts_.skipped += chunk.skipped;
@@ -328,8 +341,27 @@ void TextPass::refuse_many_unreadable() const {
   });
 }
 
+std::string TextPass::describe_bad_dates() const {
+  if (facts_.bad_dates == 0) return {};
+  const std::string share = fmt::format("{} of {} lines", facts_.bad_dates, size());
+  std::string sentence;
+  team_.run_together([&] {
+    if (!facts_.first_bad_date) return;
+    LineProblem problem = *facts_.first_bad_date;
+    sentence = fmt::format("{}: {}; skipped {} with such a date", location_of(problem), problem.message, share);
+    if (are_few_bad_dates(facts_.bad_dates, size())) return;
+    problem.message +=
+        fmt::format(R"(; {} have such a date, which is too many to skip; correct them, or set )"
+                    R"(data.missing = "skip" (--missing skip), or data.columns.time = "none" (--columns time=none))",
+                    share);
+    reject(problem);
+  });
+  return team_.gather(sentence)[team_.min(sentence.empty() ? team_.size() : team_.index())];
+}
+
 std::optional<RawRatings> TextPass::finish() {
   refuse_many_unreadable();
+  const std::string bad_dates = describe_bad_dates();
   const TextLayout& layout = rules_.layout;
   for (std::size_t side = 0; side < 2; ++side) {
     if (!facts_.saw_text[side] && facts_.no_number[side]) reject_word(side);
@@ -365,7 +397,8 @@ std::optional<RawRatings> TextPass::finish() {
   ratings.read_as = layout.read_as;
   ratings.read_as.has_integer_users = layout.read_as.is_frame && !facts_.saw_strings[0];
   ratings.read_as.has_integer_items = layout.read_as.is_frame && !facts_.saw_strings[1];
-  ratings.read_as.skipped_lines = facts_.skipped;
+  ratings.read_as.skipped_lines = facts_.skipped + facts_.bad_dates;
+  if (!bad_dates.empty()) ratings.read_as.warning = bad_dates;
   ratings.read_as.skipped_events = facts_.skipped_events;
   return ratings;
 }

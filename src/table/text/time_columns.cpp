@@ -1,6 +1,7 @@
 // Processes whole columns of times. Resolves the order of day, month and year, chooses the unit, and converts the time
 // arrays that a program passes.
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <limits>
 
@@ -19,6 +20,12 @@ namespace {
 
 using DateOrder = AmbiguousDate::Order;
 
+constexpr std::array kDateOrders{DateOrder::kDayFirst, DateOrder::kMonthFirst, DateOrder::kYearFirst};
+
+std::string name_of_order(DateOrder order) {
+  return std::array{"day_first", "month_first", "year_first"}.at(static_cast<std::size_t>(order));
+}
+
 template <class Visit>
 void for_each_ambiguous_date(const TimeBatchVisitor& pieces, const Visit& visit) {
   pieces([&](std::span<std::int64_t> times) {
@@ -29,10 +36,9 @@ void for_each_ambiguous_date(const TimeBatchVisitor& pieces, const Visit& visit)
 }
 
 /// Returns whether reading the ambiguous dates in `order` puts them all near `end_of_log`, the latest time of the
-/// earlier data. Swapping the day and the month moves a date by at least 27 days, which is more than the default
-/// window.
-bool continues_earlier_data(const TimeBatchVisitor& pieces, DateOrder order, double end_of_log,
-                            double days_after = 14.0, double days_before = 7.0) {
+/// earlier data. Swapping the day and the month moves a date by at least 27 days.
+bool continues_earlier_data(const TimeBatchVisitor& pieces, DateOrder order, double end_of_log, double days_after,
+                            double days_before) {
   bool continues = true;
   for_each_ambiguous_date(pieces, [&](const AmbiguousDate& date, std::int64_t) {
     const double days =
@@ -46,11 +52,9 @@ std::string format_ambiguous_date(const AmbiguousDate& date) {
   return fmt::format("{:02}/{:02}/{:02}", date.first, date.second, date.is_short ? date.year % 100 : date.year);
 }
 
+/// Returns the order that the dates themselves show.
 DateOrder detect_date_order(const TimeBatchVisitor& pieces, const std::string& file, std::optional<double> end_of_log,
                             const Team& team) {
-  for (const DateOrder order : {DateOrder::kDayFirst, DateOrder::kMonthFirst, DateOrder::kYearFirst}) {
-    if (end_of_log && !team.any(!continues_earlier_data(pieces, order, *end_of_log))) return order;
-  }
   constexpr int kMonths = 12;
   std::optional<AmbiguousDate> day_first;
   std::optional<AmbiguousDate> month_first;
@@ -70,26 +74,60 @@ DateOrder detect_date_order(const TimeBatchVisitor& pieces, const std::string& f
     years = {years.firsts | other.firsts, years.months | other.months, years.lasts | other.lasts,
              years.may_be_first && other.may_be_first, years.are_month_ends && other.are_month_ends};
   const auto refuse = [&](const std::string& problem) {
-    throw Error(ErrorCode::kBadInput, problem + "; write dates as YYYY-MM-DD", file);
+    throw Error(ErrorCode::kBadInput, problem + ", or write dates as YYYY-MM-DD", file);
   };
   // Tests whether `order` puts all dates near `end_of_log`. Reading the year first instead of last moves a date by
-  // about a year or more, so it is safe to allow 180 days, which is more than the default.
+  // about a year or more, so it is safe to allow 180 days.
   const auto is_near = [&](DateOrder order) {
-    return end_of_log && !team.any(!continues_earlier_data(pieces, order, *end_of_log, 180.0));
+    return end_of_log && !team.any(!continues_earlier_data(pieces, order, *end_of_log, 180.0, 7.0));
   };
   const bool is_last = years.is_year_last() || is_near(DateOrder::kDayFirst) || is_near(DateOrder::kMonthFirst);
   if (years.is_year_first() || (!is_last && is_near(DateOrder::kYearFirst))) return DateOrder::kYearFirst;
   if (day_first && month_first) {
-    refuse(fmt::format("file mixes dates with the day first, such as {}, and with the month first, such as {}",
-                       format_ambiguous_date(*day_first), format_ambiguous_date(*month_first)));
+    refuse(
+        fmt::format("file mixes dates with the day first, such as {}, and with the month first, such as {}; "
+                    "correct one kind",
+                    format_ambiguous_date(*day_first), format_ambiguous_date(*month_first)));
   }
   if (day_first ? !is_last : unclear && !month_first) {
-    refuse(fmt::format("the date {} is ambiguous, and no other date shows whether the day or the {} comes first",
-                       format_ambiguous_date(day_first ? *day_first : *unclear), day_first ? "year" : "month"));
+    refuse(
+        fmt::format("the date {} is ambiguous, and no other date shows whether the day or the {} comes first; "
+                    "say so with --date-order (data.date_order)",
+                    format_ambiguous_date(day_first ? *day_first : *unclear), day_first ? "year" : "month"));
   }
   if (!is_last && !month_first && years.is_year_last_implausible())
-    refuse("the dates are ambiguous, because they may be YY.MM.DD or DD.MM.YY");
+    refuse("the dates are ambiguous, because they may be YY.MM.DD or DD.MM.YY; set --date-order (data.date_order)");
   return month_first ? DateOrder::kMonthFirst : DateOrder::kDayFirst;
+}
+
+/// Returns the order that was set, or that of the earlier data if the dates allow it. If the earlier data had no such
+/// dates, an order that continues it is taken, unless the dates could as well be from its last 100 days.
+DateOrder choose_date_order(const TimeBatchVisitor& pieces, const std::string& file, const DateHints& hints,
+                            const Team& team) {
+  for (const DateOrder order : kDateOrders) {
+    if (name_of_order(order) != (hints.order.empty() ? hints.earlier_order : hints.order)) continue;
+    std::optional<AmbiguousDate> invalid;
+    for_each_ambiguous_date(pieces, [&](const AmbiguousDate& date, std::int64_t) {
+      if (!invalid && !date.time(order)) invalid = date;
+    });
+    invalid = team.first_present(invalid);
+    if (!invalid) return order;
+    if (hints.order.empty()) break;
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("{} is not a date in the order {}; correct it, or change data.date_order",
+                            format_ambiguous_date(*invalid), hints.order),
+                file);
+  }
+  const auto lies_within = [&](DateOrder order, double days_after, double days_before) {
+    return hints.end_of_log &&
+           !team.any(!continues_earlier_data(pieces, order, *hints.end_of_log, days_after, days_before));
+  };
+  for (const DateOrder order : kDateOrders) {
+    const DateOrder swapped = order == DateOrder::kDayFirst ? DateOrder::kMonthFirst : DateOrder::kDayFirst;
+    if (lies_within(order, 14.0, 7.0) && (order == DateOrder::kYearFirst || !lies_within(swapped, 0.0, 100.0)))
+      return order;
+  }
+  return detect_date_order(pieces, file, hints.end_of_log, team);
 }
 
 struct TimeColumnStats {
@@ -107,23 +145,6 @@ struct TimeColumnStats {
   }
 };
 
-/// Returns a warning if `order` may be wrong, and otherwise an empty string. The order is doubtful if swapping the day
-/// and month would put all dates shortly before `end_of_log`, the latest time of the earlier data.
-std::string date_order_warning(DateOrder order, const TimeBatchVisitor& pieces, const std::string& file,
-                               double end_of_log) {
-  const DateOrder other = order == DateOrder::kDayFirst ? DateOrder::kMonthFirst : DateOrder::kDayFirst;
-  std::string doubt;
-  if (order == DateOrder::kYearFirst || !continues_earlier_data(pieces, other, end_of_log, 0.0, 100.0)) return doubt;
-  for_each_ambiguous_date(pieces, [&](const AmbiguousDate& date, std::int64_t) {
-    if (!doubt.empty() || date.time(order) == date.time(other)) return;
-    doubt = fmt::format(
-        "{}: {} is read with the {} first, because it then continues the model's data; if it is older, "
-        "write dates as YYYY-MM-DD",
-        file, format_ambiguous_date(date), order == DateOrder::kDayFirst ? "day" : "month");
-  });
-  return doubt;
-}
-
 bool are_day_numbers(const TimeBatchVisitor& pieces, const Team& team) {
   std::uint64_t positive = 0;
   std::uint64_t days = 0;
@@ -137,19 +158,18 @@ bool are_day_numbers(const TimeBatchVisitor& pieces, const Team& team) {
 
 }  // namespace
 
-std::string finalize_times(std::vector<std::int64_t>& times, const std::string& file,
-                           std::optional<double> end_of_log) {
-  return finalize_times([&times](const auto& visit) { visit(times); }, file, end_of_log);
+std::string finalize_times(std::vector<std::int64_t>& times, const std::string& file, const DateHints& hints) {
+  return finalize_times([&times](const auto& visit) { visit(times); }, file, hints);
 }
 
-std::string finalize_times(const TimeBatchVisitor& pieces, const std::string& file, std::optional<double> end_of_log,
+std::string finalize_times(const TimeBatchVisitor& pieces, const std::string& file, const DateHints& hints,
                            const Team& team) {
-  std::string doubt;
+  std::string order_name;
   TimeColumnStats census;
   pieces([&](std::span<std::int64_t> times) { census.add(times); });
   if (team.any(census.latest >= AmbiguousDate::kBegin)) {
-    const DateOrder order = detect_date_order(pieces, file, end_of_log, team);
-    if (end_of_log) doubt = date_order_warning(order, pieces, file, *end_of_log);
+    const DateOrder order = choose_date_order(pieces, file, hints, team);
+    order_name = name_of_order(order);
     for_each_ambiguous_date(pieces, [&](const AmbiguousDate& date, std::int64_t& time) {
       time = date.time(order).value();
       census.add({&time, 1});
@@ -158,12 +178,12 @@ std::string finalize_times(const TimeBatchVisitor& pieces, const std::string& fi
   const std::int64_t unit = team.min(census.unit);
   // Fractional day numbers, such as a spreadsheet's 45292.5, are not rescaled. If they were divided by 1000,
   // `TimeScale` could not distinguish them from seconds.
-  if (unit == 1 || (unit == 1000 && are_day_numbers(pieces, team))) return doubt;
+  if (unit == 1 || (unit == 1000 && are_day_numbers(pieces, team))) return order_name;
   pieces([unit](std::span<std::int64_t> times) {
     for (std::int64_t& time : times)
       time = unit == 1000 ? time / 1000 : time / kTicksPerSecond;  // Division by a constant is faster.
   });
-  return doubt;
+  return order_name;
 }
 
 }  // namespace concerto::data
@@ -214,7 +234,7 @@ std::vector<std::int64_t> parse_time_column(const Microseconds& column, const st
 std::vector<std::int64_t> read_times(const TimeColumn& column, const std::string& where) {
   std::vector<std::int64_t> times =
       std::visit([&](const auto& cells) { return parse_time_column(cells, where); }, column);
-  data::finalize_times(times, where);
+  data::finalize_times(times, where, {});
   return times;
 }
 

@@ -106,6 +106,10 @@ double TimeScale::seconds(std::int64_t time) const {
               key_);
 }
 
+bool TimeScale::is_valid(std::int64_t time) const noexcept {
+  return unit_ != Unit::kCompactDate || time <= 0 || compact_to_seconds(time);
+}
+
 std::string TimeScale::text(double seconds) const {
   if (unit_ == Unit::kDay || unit_ == Unit::kMillionthOfDay) return fmt::format("{:.10g}", seconds / kSecondsPerDay);
   const auto whole = static_cast<std::time_t>(seconds);

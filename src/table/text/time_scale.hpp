@@ -21,6 +21,8 @@ class TimeScale {
   /// Converts a time to seconds since an origin that is the same for the whole column. A missing time is earlier than
   /// all others. Throws Error{kBadInput} if the column has compact dates and `time` is positive but not a valid date.
   [[nodiscard]] double seconds(std::int64_t time) const;
+  /// Returns whether `seconds` accepts `time`.
+  [[nodiscard]] bool is_valid(std::int64_t time) const noexcept;
   /// Formats a result of `seconds` as a date, or as a day number if the column has day numbers.
   [[nodiscard]] std::string text(double seconds) const;
   /// Whether `seconds` counts from 1970. The origin of day numbers is unknown.

@@ -12,6 +12,10 @@
 
 #include "base/team.hpp"
 
+namespace concerto {
+struct DateHints;
+}
+
 namespace concerto::data {
 
 /// The parsing functions below return times in ticks, which are microseconds.
@@ -28,6 +32,11 @@ inline constexpr std::int64_t kMissingTime = -9'000'000'000'000 * kTicksPerSecon
 /// The end of an error message about a field that `read_time` rejects.
 inline constexpr const char* kNoTimestamp =
     "is not a timestamp (an integer, or a date such as 2021-01-31 in the years 1800 to 2199)";
+
+/// Returns whether so few of all `lines` have an unreadable date that these lines are skipped rather than refused.
+[[nodiscard]] constexpr bool are_few_bad_dates(std::uint64_t bad, std::uint64_t lines) noexcept {
+  return 1000 * bad < lines;
+}
 
 /// Parses a numeric date into ticks since 1970, or returns nullopt. Accepts "2021-01-31", also with slashes or dots,
 /// and dates with the year last, such as "31/01/2021" and "1/31/2021 8:26 PM". A time of day such as "10:20" or
@@ -72,18 +81,16 @@ struct DateReadings {
 /// Finalizes a whole column of parsed ticks in place. Resolves ambiguous dates, and converts the times to seconds, or
 /// to milliseconds or microseconds if that precision is needed.
 ///
-/// If no date shows whether the day or the month is first, as with 03/04/2021, chooses the order that puts all dates
-/// near `end_of_log`, the latest time of the earlier data. Returns a warning if that choice is doubtful, and otherwise
-/// an empty string. Throws Error{kBadInput} with the location `file` if the order cannot be determined.
-std::string finalize_times(std::vector<std::int64_t>& times, const std::string& file,
-                           std::optional<double> end_of_log = {});
+/// Returns the order in which it has read dates such as 03/04/2021, as a value of data.date_order, or an empty string
+/// if there are none. Throws Error{kBadInput} with the location `file` if neither the dates nor `hints` determine it.
+std::string finalize_times(std::vector<std::int64_t>& times, const std::string& file, const DateHints& hints);
 
 /// A function that passes a whole column, piece by piece and in order, to a callback that may modify it.
 using TimeBatchVisitor = std::function<void(const std::function<void(std::span<std::int64_t>)>&)>;
 /// Finalizes a column of times like the overload for a vector. The column need not be in memory, and each worker of
 /// `team` passes its own share.
-std::string finalize_times(const TimeBatchVisitor& pieces, const std::string& file,
-                           std::optional<double> end_of_log = {}, const Team& team = {});
+std::string finalize_times(const TimeBatchVisitor& pieces, const std::string& file, const DateHints& hints,
+                           const Team& team = {});
 
 /// Returns whether `text` is a Unix time between 1985 and 2128, in seconds (with or without decimals) or in a finer
 /// unit.

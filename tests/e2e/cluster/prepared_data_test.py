@@ -109,9 +109,9 @@ class PreparedDataTest(TrainingJobsTest):
                              long=[(IMPLICIT, "--test test.csv", CATALOG, False), (IMPLICIT, "", "--auto", False)]):
             self.expect_same(*case, workers=2)
 
-    def test_what_was_not_stored_is_named(self):
+    def test_times_are_kept_but_ignored_values_are_not(self):
         self.prepare(f"{IMPLICIT} --values ignore")
-        self.assertRegex(self.run_on("p", f"{IMPLICIT} {CATALOG}"), "timestamps are ignored.*--keep-times")
+        self.assertIn("the latest training interaction is from", self.run_on("p", f"{IMPLICIT} {CATALOG}"))
         self.assertIn("data.min_value", self.run_on("p", f"{IMPLICIT} --min-value 2", status=2))
 
     def test_damaged_files_are_found(self):
@@ -167,7 +167,7 @@ class PreparedDataTest(TrainingJobsTest):
         self.prepare("--split 0.1")
         self.assertIn("for data.duplicates, so it is used as it was prepared", self.run_on("p", limited))
         self.prepare(f"{IMPLICIT} --split 0.1 --split-by last")
-        self.assertIn("for data.columns.time, so it is used as it was prepared", self.run_on("p", f"{limited} --auto"))
+        self.assertIn("model.trend", self.run_on("p", f"{limited} --auto"))
         self.prepare(f"{IMPLICIT} --split 0.1 --split-by last --keep-times")
         self.assertIn("for model.repeats, so it is used as it was prepared", self.run_on("p", f"{limited} --repeats"))
 
@@ -209,7 +209,7 @@ class PreparedDataTest(TrainingJobsTest):
 
     def test_stored_choices_that_contradict_the_run_cause_warnings(self):
         self.prepare(f"{IMPLICIT} --keep-times --split 0.2")
-        self.assertIn("takes its values for ratings", self.run_on("p", ""))
+        self.assertIn("trained as implicit feedback", self.run_on("p", ""))
         self.assertIn("prepare it again with --auto", self.run_on("p", f"{IMPLICIT} --auto"))
 
     def test_the_key_is_read_once(self):

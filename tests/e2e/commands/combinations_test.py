@@ -140,7 +140,7 @@ class CombinationsTest(ProgramTest):
         self.write("again.csv", "".join((self.scratch / data).read_text().splitlines(keepends=True)[:30]))
         scores = []
         for backend in ("cpu", "cuda"):
-            done = subprocess.run([f"{PROGRAM}-emulated", "update", "m", "again.csv", "--again", "--out", backend,
+            done = subprocess.run([f"{PROGRAM}-emulated", "update", "m", "again.csv", "--out", backend,
                                    "--backend", backend], cwd=self.scratch, text=True, capture_output=True, check=False)
             self.assertEqual(done.returncode, 0, done.stderr)
             scores.append([float(line[2]) for line in self.lines("recommend", backend, "--users", "all", "--top", 1)])

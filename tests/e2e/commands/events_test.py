@@ -54,7 +54,7 @@ class EventsTest(ProgramTest):
             with self.subTest(line):
                 self.log("other", events(), header, line)
                 self.assertNotIn("warning", self.train("other", *options))
-                self.assertEqual(self.digests("model"), self.digests("expected"))
+                self.assertEqual(self.learned(), self.learned("expected"))
 
     def test_the_model_remembers_the_weights(self):
         self.train("log.csv", *EVENTS, "--columns", "event=3")
@@ -115,9 +115,7 @@ class EventsTest(ProgramTest):
         self.train("log.csv", *implicit, "--columns", "event=none")
         self.log("liked.csv", [row for row in events() if row[2] != "dislike"])
         self.assertNotIn("warning", self.train("liked.csv", *implicit))
-        self.assertIn("only select the events", self.train("log.csv", *EVENTS, "--set", "model.values=ignore"))
-        self.assertIn("are ignored", self.train("weights.csv", *implicit, "--columns", "value=weight"))
-        self.assertNotIn("are ignored", self.train("weights.csv", *implicit))
+        self.assertIn("counts as 1", self.train("weights.csv", *implicit, "--columns", "value=weight"))
         update = ("update", "model", "weights.csv", "--out", "model")
         self.assertIn("are ignored", self.messages(*update, "--columns", "value=weight"))
 

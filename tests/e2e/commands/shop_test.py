@@ -282,8 +282,9 @@ class AutoTest(ShopTest):
         self.assertEqual([report["config"]["model"][key] for key in ("trend", "regularization")], [None, 0.5])
 
     def test_the_objective_follows_the_value_column(self):
-        for column, flags, expected in (("", (), ("implicit", True)), (",quantity", (), ("explicit", False)),
-                                        (",quantity", ("--auto",), ("implicit", True)),
+        for column, flags, expected in (("", (), ("implicit", True)), (",quantity", (), ("implicit", True)),
+                                        (",length", (), ("explicit", False)),
+                                        (",length", ("--auto",), ("implicit", True)),
                                         (",rating", ("--auto",), ("explicit", True))):
             lines = [f"{user},{item}" + f",{len(item)}" * bool(column) for user, item, _ in self.later]
             self.write("data.csv", "\n".join([f"user,item{column}", *lines]))

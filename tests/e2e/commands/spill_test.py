@@ -55,9 +55,11 @@ class SpillTest(ProgramTest):
                 self.expect_same(*options)
 
     def test_times_that_cannot_be_read_matter_only_where_pairs_repeat(self):
-        for repeats in (False, True):
-            self.write("train.csv", self.HEADER + lines(20_000, 1, repeats) + "v,1,1,NULL\nw,1,1,03/04/2021\n")
-            self.expect_same()
+        odd = "v,1,1,NULL\nw,1,1,03/04/2021\n"
+        self.write("train.csv", self.HEADER + lines(20_000, 1, False) + odd)
+        self.expect_same()
+        self.write("train.csv", self.HEADER + lines(20_000, 1, True) + odd)
+        self.assertIn("03/04/2021 is ambiguous", self.call(*self.PREPARE, "--out", "refused").stderr)
 
     def test_a_full_disk_leaves_what_was_there(self):
         self.write("train.csv", self.HEADER + lines(20_000, 1))

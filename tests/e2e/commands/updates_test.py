@@ -82,6 +82,32 @@ class ObjectiveTest(ModelTest):
             self.assertEqual(done.returncode, 0, done.stderr)
             self.assertRegex(done.stderr, f"warning: .*{warning}")
 
+    def test_a_later_file_has_the_date_order_of_the_training(self):
+        days = [f"{1 + k % 30:02}/04/2025" for k in range(299)] + ["02/05/2025"]
+        rows = [f"u{k % 20},i{k % 23},{date}" for k, date in enumerate(days)]
+        self.run_well("train", self.data("log.csv", rows, "user,item,date"), "--factors", 4, "--set",
+                      "model.trend=2d", "--out", "m")
+        for name, date in ("iso", "2025-04-05"), ("same", "05/04/2025"):
+            self.run_well("update", "m", self.data("late.csv", [f"u1,new,{date}"], "user,item,date"), "--out", name)
+        self.assertEqual(self.digests("same"), self.digests("iso"))
+
+    def test_many_ids_without_their_zeros_are_refused(self):
+        rows = [f"{k % 20:05},i{k % 23}" for k in range(200)]
+        self.run_well("train", self.data("log.csv", rows), "--factors", 4, "--out", "m")
+        done = self.call("update", "m", self.data("new.csv", ["11,i1", "12,i1", "13,i1", "77,i1"]), "--out", "n")
+        self.assertEqual(done.returncode, 2, done.stderr)
+        self.assertIn('such as "11" from "00011"', done.stderr)
+        self.run_well("update", "m", self.data("new.csv", ["11,i1", "00012,i1"]), "--out", "n")
+
+    def test_a_short_history_is_refused(self):
+        rows = [f"u{k % 20},i{k % 23}" for k in range(200)]
+        self.run_well("train", self.data("log.csv", rows), "--factors", 4, "--set=output.keep_seen=false", "--out", "m")
+        update = ("update", "m", self.data("new.csv", ["new,i1"]), "--out", "n", "--history")
+        done = self.call(*update, self.data("most.csv", rows[1:]))
+        self.assertEqual(done.returncode, 2, done.stderr)
+        self.assertIn("199 usable interactions, but the model was trained on 200", done.stderr)
+        self.run_well(*update, "log.csv")
+
     def test_the_server_takes_times_and_reports_the_age_of_the_training(self):
         header = "user,item,timestamp"
         self.data("old.csv", [f"{row},{START}" for row in self.clicks], header)

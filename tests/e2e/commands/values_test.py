@@ -63,9 +63,9 @@ class ValuesTest(ProgramTest):
         for parts in ({"split": "{test = 0.3}"}, {"min_value": 2}):
             with self.subTest(str(parts)):
                 self.train_well("clean.csv", data=parts)
-                expected = self.digests("model")
+                expected = self.learned()
                 self.train_well("repeated.csv", data=parts)
-                self.assertEqual(self.digests("model"), expected)
+                self.assertEqual(self.learned(), expected)
 
         # Held-out files and histories too.
         self.train_well("clean.csv")
@@ -82,12 +82,11 @@ class ValuesTest(ProgramTest):
         self.table("once.csv", rows, "user,item,rating,date")
         self.train_well("once.csv")
         self.table("twice.csv", [*rows, (*rows[0][:2], 1, "05/06/2021")], "user,item,rating,date")
-        said = self.train_well("twice.csv")
-        for words in ("03/04/2021", "keep the last line"):
-            self.assertIn(words, said)
-        by_line = self.digests("model")
+        self.refuse(self.train("twice.csv"), "03/04/2021", "--date-order")
         self.train_well("twice.csv", data={"duplicates": "last_line"})
-        self.assertEqual(self.digests("model"), by_line)
+        by_line = self.digests("model")["user_factors.bin"]
+        self.train_well("twice.csv", data={"date_order": "day_first"})
+        self.assertEqual(self.digests("model")["user_factors.bin"], by_line)
 
     def test_a_directory_with_times_is_split_by_them(self):
         rows = [(*row, f"2021-0{1 + n % 9}-11") for n, row in enumerate(ratings())]
@@ -100,7 +99,8 @@ class ValuesTest(ProgramTest):
         self.assertEqual(self.digests("model"), expected)
 
         self.run_well("prepare", "ratings.csv", "--out", "plain")
-        self.refuse(self.train("plain", data=by_time), "data.split", "--keep-times")
+        self.train_well("plain", data=by_time)
+        self.assertEqual(self.digests("model"), expected)
         self.write("untimed.csv", "user,item,rating\n1,2,3\n2,2,4\n")
         self.refuse(self.call("prepare", "untimed.csv", "--out", "none", "--keep-times"), "untimed.csv", "time")
 
@@ -118,27 +118,65 @@ class ValuesTest(ProgramTest):
                            for name in ("returns.csv", "kept.csv")))
         self.train_well("sales.csv", model={**implicit, "alpha": 10})  # dislikes
 
-    def test_values_that_say_nothing_are_named(self):
-        same = [(user, item, 1) for user, item, _ in ratings()]
-        self.table("clicks.csv", same, "user,item,rating")
-        self.refuse(self.train("clicks.csv"), "all ratings are 1", "implicit")
-        self.run_well("prepare", "clicks.csv", "--out", "prepared")
-        self.refuse(self.train("prepared"), "all ratings are 1")
-        self.assertNotIn("warning", self.train_well("clicks.csv", model={"objective": "implicit"}))
-        self.table("ratings.csv", ratings(), "user,item,rating")
-        self.assertNotIn("warning", self.train_well("ratings.csv"))
+    def objective(self):
+        return json.loads((self.scratch / "model/manifest.json").read_text())["config"]["model"]["objective"]
 
-    def test_zeros_among_clicks_are_named(self):
-        shown = [(user, item, value % 2) for user, item, value in ratings()]
-        zeros = sum(1 for row in shown if row[2] == 0)
-        self.table("shown.csv", shown, "user,item,clicks")
-        implicit = {"objective": "implicit"}
-        said = self.train_well("shown.csv", model=implicit)
-        self.assertIn(f"shown.csv: {zeros} interactions have a value of 0 or less", said)
-        self.assertNotIn("warning", self.train_well("shown.csv", model=implicit, data={"min_value": 1}))
-        self.assertNotIn("warning", self.train_well("shown.csv", model={**implicit, "alpha": 10}))
-        log = self.train_well("shown.csv", model={**implicit, "alpha": 10}, data={"split": "{test = 0.3}"})
-        self.assertIn("interactions in the test set have a value of 0 or less", log)
+    def test_the_values_decide_the_objective(self):
+        rows = ratings()
+        ones = [(user, item, 1) for user in range(20_000) for item in (user % 7, 7 + user % 5)]
+        for name, table, expected in (("rating", [(*row[:2], 1) for row in rows], "implicit"),
+                                      ("rating", [(*row[:2], row[2] % 2) for row in rows], "implicit"),
+                                      ("liked", [(*row[:2], row[2] > 2) for row in rows], "implicit"),
+                                      ("play_count", rows, "implicit"), ("Quantity", rows, "implicit"),
+                                      ("rating", rows, "explicit"), ("temperature", rows, "explicit"),
+                                      ("rating", [*ones, *rows], "explicit")):
+            with self.subTest(name=name, expected=expected):
+                self.table("data.csv", table, f"user,item,{name}")
+                self.run_well("prepare", "data.csv", "--out", "prepared")
+                for data in "data.csv", "prepared":
+                    self.train_well(data)
+                    self.assertEqual(self.objective(), expected)
+        self.table("ones.csv", ones, "user,item,rating")
+        self.refuse(self.train("ones.csv", model={"objective": "explicit"}), "all ratings are 1", "implicit")
+
+    def test_values_of_zero_or_less_are_never_positive(self):
+        sales = [(user, item, 2) for user, item, _ in ratings()]
+        self.table("net.csv", sales[2:], "user,item,quantity")
+        self.table("all.csv", [*sales, (*sales[0][:2], -2), (*sales[1][:2], -3), (*sales[2][:2], -1), (5, 99, 0)],
+                   "user,item,quantity")
+        factors = []
+        for name in "net.csv", "all.csv":
+            self.assertNotIn("warning", self.train_well(name, model={"auto": "false"}))
+            factors.append(self.digests("model")["item_factors.bin"])
+        self.assertEqual(*factors)
+        listed = self.run_well("recommend", "model", "--users", sales[0][0], "--top", 30).splitlines()
+        self.assertNotIn(str(sales[0][1]), [line.split()[1] for line in listed])
+
+    def test_a_mark_for_not_rated_is_dropped_from_every_file(self):
+        rows = ratings()
+        marked = [(user, 31 + item % 9, 0) for user, item, _ in rows]
+        self.table("clean.csv", rows, "user,item,rating")
+        self.table("marked.csv", [*rows, *marked], "user,item,rating")
+        self.train_well("clean.csv")
+        factors = self.digests("model")["item_factors.bin"]
+        metrics = self.run_well("evaluate", "model", "--data", "clean.csv")
+        self.assertIn('480 ratings of 0 mean "not rated"', self.train_well("marked.csv"))
+        self.assertEqual(self.digests("model")["item_factors.bin"], factors)
+        self.assertEqual(self.run_well("evaluate", "model", "--data", "marked.csv"), metrics)
+        self.assertIn("from 0 to 5", self.train_well("marked.csv", data={"min_value": 0}))
+
+    def test_a_few_bad_dates_are_skipped_and_many_are_refused(self):
+        for form, bad in ("2025-02-{:02}", "2025-02-30"), ("202502{:02}", "20250230"):
+            rows = [(user, item, form.format(1 + (user + item) % 28))
+                    for user in range(200) for item in range(user % 9, 60, 7)]
+            self.table("good.csv", rows, "user,item,date")
+            self.train_well("good.csv", model={"trend": "7d"})
+            expected = self.digests("model")
+            self.table("one.csv", [*rows, (1, 3, bad)], "user,item,date")
+            self.assertRegex(self.train_well("one.csv", model={"trend": "7d"}), "warning: .*skipped 1 of")
+            self.assertEqual(self.digests("model"), expected)
+            self.table("many.csv", [*rows, *[(1, 3, bad)] * 3], "user,item,date")
+            self.refuse(self.train("many.csv"), bad)
 
     def test_an_objective_without_bound_ends_the_run(self):
         self.table("ratings.csv", ratings(), "user,item,rating")
@@ -149,7 +187,7 @@ class ValuesTest(ProgramTest):
         self.table("times.csv", rows, "user,item,rating")
         self.refuse(self.train("times.csv", solver={"kind": "sgd"}, model={"regularization": 0.05}), "epoch",
                     "data.columns", "implicit")
-        self.assertIn("the largest rating is 8e+09, which looks like a timestamp", self.train_well("times.csv"))
+        self.assertIn("to 8e+09, are fitted as ratings", self.train_well("times.csv"))
 
     def test_inspect_reads_repeated_pairs_alike(self):
         self.table("ratings.csv", [(1, 10, 1, 200), (1, 10, 5, 100), (2, 10, 3, 50)])

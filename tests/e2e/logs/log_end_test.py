@@ -82,37 +82,34 @@ class LogEndTest(LogTest):
         now = self.lists("--users", "new", "--fallback", "popular")["new"]
         self.assertLess(max(now.values()), 1.5 * max(popular.values()))
 
-    def test_known_input_is_skipped_and_an_overlap_is_reported(self):
+    def test_a_timed_line_is_never_added_twice(self):
         self.train(self.log("log.csv", orders()), TREND, "--set=model.alpha=2")
-        self.assertIn("already learned", self.update("log.csv", out="n"))
+        self.assertIn("already has these interactions", self.update("log.csv", out="n"))
         self.assertEqual(self.factors("n"), self.factors())
         week = orders(127)[len(orders()):]
         self.assertNotIn("warning", self.update(self.log("week.csv", week)))
-        once = self.factors()
         self.assertNotIn("warning", self.update(self.log("next.csv", orders(128)[len(orders(127)):]), out="later"))
         self.log("reversed.csv", [(date, item, user) for user, item, date in reversed(week)], "date,item,user")
         for name, model in ("week.csv", "m"), ("reversed.csv", "m"), ("week.csv", "later"):
-            self.assertIn("already learned these interactions", self.update(name, model=model, out="n"))
+            self.assertIn("already has these interactions", self.update(name, model=model, out="n"))
             self.assertEqual(self.factors("n"), self.factors(model))
-        self.assertNotIn("warning", self.update("week.csv", "--again", out="n"))
-        self.assertNotEqual(self.factors("n"), once)
-        said = self.update(self.log("both.csv", orders(128)[len(orders(126)):]), out="n")
-        self.assertIn("seems to have 120 of these 240 interactions already", said)
-        self.assertNotEqual(self.factors("n"), once)
+        self.assertNotIn("warning", self.update(self.log("both.csv", orders(128)[len(orders(126)):]), out="n"))
+        self.assertEqual(self.factors("n"), self.factors("later"))
 
-    def test_a_known_log_with_a_later_return_is_not_skipped(self):
+    def test_a_known_log_with_a_later_return_gives_only_the_return(self):
         header, bought = "user,item,quantity,date", [(user, item, 2, date) for user, item, date in orders()]
         self.train(self.log("log.csv", bought, header), TREND, "--set=model.values=weight")
-        self.assertIn("already learned", self.update("log.csv", out="n"))
-        said = self.update(self.log("more.csv", [*bought, (*bought[0][:2], -1, day(121))], header), out="n")
-        self.assertIn("so they now count twice", said)
+        returned = (*bought[0][:2], -1, day(121))
+        self.assertIn("updated 1 users", self.update(self.log("more.csv", [*bought, returned], header), out="n"))
+        self.update(self.log("return.csv", [returned], header))
+        self.assertEqual(self.factors("n"), self.factors())
 
     def test_input_is_recognized_by_any_model_but_only_with_times(self):
         self.train(self.log("log.csv", orders()))
         for header, is_skipped in ("user,item,date", True), ("user,item", False):
             self.log("new.csv", [("c1", "p1", day(120))[:header.count(",") + 1]], header)
             self.update("new.csv")
-            self.assertEqual("already learned" in self.update("new.csv"), is_skipped)
+            self.assertEqual("already has" in self.update("new.csv"), is_skipped)
 
     def test_trained_days_in_a_test_set_are_reported_with_repeats(self):
         self.train(self.log("log.csv", orders(117)), "--repeats")

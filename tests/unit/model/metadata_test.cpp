@@ -49,7 +49,7 @@ TEST(StoredConfig, IsAnObjectOrEmpty) {
 TEST(Provenance, KeepsEveryField) {
   const std::string text =
       R"({"at":"b","version":"0.5.0","data":"","data_bytes":0,"data_modified":"m","users":1,"items":2,"entries":3,)"
-      R"("epochs":0,"trained_at":"a","updates":4,"update_digests":["y","x"],"removed":["r"],"event_positions":{"s":5},)"
+      R"("epochs":0,"trained_at":"a","updates":4,"merged_until":2.5,"value_caps":[1.0],"removed":["r"],"event_positions":{"s":5},)"
       R"("event_stamps":{"s":[5,6]},"skipped_events":7,"event_value_limit":8.5,)"
       R"("log_end":{"seconds":9.5,"last_week":0,"doubts":1},"failed_run":"f","later":{"field":[1]}})";
   const Provenance provenance = parse_provenance(Json::parse(text));

@@ -39,6 +39,7 @@
 #include "load/prepared_source.hpp"
 #include "load/provenance.hpp"
 #include "load/reading_rules.hpp"
+#include "load/value_meaning.hpp"
 #include "model/manifest.hpp"
 #include "model/metadata.hpp"
 #include "monitor/progress.hpp"

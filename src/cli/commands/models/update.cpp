@@ -74,9 +74,9 @@ void run_update(const UpdateArguments& arguments, Console& console) {
         return ratings;
       };
       if (!arguments.history.empty()) history = read(arguments.history);
-      model = model.updated(arguments.data.empty() ? Ratings() : read(arguments.data),
-                            {history ? &*history : nullptr, console.log, arguments.event_store, arguments.learns_again,
-                             arguments.compute.backend});
+      model =
+          model.updated(arguments.data.empty() ? Ratings() : read(arguments.data),
+                        {history ? &*history : nullptr, console.log, arguments.event_store, arguments.compute.backend});
     }
     const auto ids = [&](Side side) { return ids_to_remove(model.model(), side, arguments, console.log); };
     if (removes) model = model.without({ids(Side::kUsers), ids(Side::kItems), console.log});

@@ -25,6 +25,7 @@
 #include "cluster/run/progress_reporter.hpp"
 #include "io/storage/storage.hpp"
 #include "load/fitted_settings.hpp"
+#include "load/value_meaning.hpp"
 #include "model/metadata.hpp"
 #include "monitor/job_page.hpp"
 #include "run/resuming.hpp"

@@ -23,6 +23,7 @@
 #include "io/storage/storage.hpp"
 #include "load/fitted_settings.hpp"
 #include "load/reading_rules.hpp"
+#include "load/value_meaning.hpp"
 #include "run/setting_search.hpp"
 #include "run/tune/page.hpp"
 

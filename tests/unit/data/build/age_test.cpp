@@ -59,7 +59,7 @@ TEST(HalfLife, KnowsMillisecondsAndWrittenDates) {
 /// The weights of two items whose times a file writes as `newer` and `older`.
 std::vector<float> weights_of_texts(std::string_view newer, std::string_view older) {
   std::vector<std::int64_t> times = {data::read_time(newer).value(), data::read_time(older).value()};
-  data::finalize_times(times, "file");
+  data::finalize_times(times, "file", {});
   return weights_of(raw_of({0, 0}, {0, 1}, times), clicks());
 }
 

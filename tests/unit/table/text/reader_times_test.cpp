@@ -45,17 +45,39 @@ TEST_F(TimesReader, TheEndOfTheLogDecidesTheDatesOfOneDay) {
   constexpr std::int64_t kJune25 = 1'719'273'600;  // of 2024
   ReadOptions options = with_times();
   for (const double days : {1.0, 60.0}) {
-    options.end_of_log = kJune25 - days * 86'400.0;
+    options.dates.end_of_log = kJune25 - days * 86'400.0;
     for (const char* date : {"24.06.25", "25.06.24", "24/06/25", "25/06/24", "06/25/24"})
       EXPECT_THAT(read_text(table({date}), options).times, ElementsAre(kJune25)) << date;
   }
 }
 
-TEST_F(TimesReader, WarnsIfDatesMayAlsoLieShortlyBeforeTheEndOfTheLog) {
+TEST_F(TimesReader, RejectsDatesThatMayAlsoLieShortlyBeforeTheEndOfTheLog) {
   ReadOptions options = with_times();
-  options.end_of_log = 1'730'332'800;  // 2024-10-31
-  EXPECT_THAT(read_text(table({"11/10/24"}), options).read_as.warning, HasSubstr("with the month first"));
-  for (const char* date : {"01/11/24", "11/11/24"}) EXPECT_EQ(read_text(table({date}), options).read_as.warning, "");
+  options.dates.end_of_log = 1'730'332'800;  // 2024-10-31
+  EXPECT_THROW((void)read_text(table({"11/10/24"}), options), Error);
+  EXPECT_EQ(read_text(table({"01/11/24"}), options).read_as.date_order, "day_first");
+}
+
+TEST_F(TimesReader, AnEarlierOrderYieldsToTheDatesButAGivenOneDoesNot) {
+  constexpr std::int64_t kApril5 = 1'743'811'200;  // of 2025
+  ReadOptions options = with_times();
+  options.dates = {.earlier_order = "day_first", .end_of_log = kApril5 + 27 * 86'400.0};
+  EXPECT_THAT(read_text(table({"05/04/2025"}), options).times, ElementsAre(kApril5));
+  EXPECT_THAT(read_text(table({"04/05/2025", "04/25/2025"}), options).times,
+              ElementsAre(kApril5, kApril5 + 20 * 86'400));
+  options.dates.order = "month_first";
+  EXPECT_THAT(read_text(table({"04/05/2025"}), options).times, ElementsAre(kApril5));
+  EXPECT_THROW((void)read_text(table({"25/04/2025"}), options), Error);
+}
+
+TEST_F(TimesReader, SkipsUnreadableDatesOnlyIfTheyAreUnderOneInAThousand) {
+  std::vector<std::string_view> dates(1000, "2025-02-28");
+  dates.emplace_back("2025-02-30");
+  const RawRatings read = read_text(table(dates), with_times());
+  EXPECT_EQ(read.size(), 1000U);
+  EXPECT_THAT(read.read_as.warning, HasSubstr("skipped 1 of 1001 lines"));
+  dates.erase(dates.begin());
+  EXPECT_THROW((void)read_text(table(dates), with_times()), Error);
 }
 
 TEST_F(TimesReader, RejectsFewDaysThatMayFollowTheirYears) {

@@ -1,0 +1,107 @@
+// See value_meaning.hpp.
+#include "load/value_meaning.hpp"
+
+#include <algorithm>
+#include <bit>
+#include <cstdint>
+#include <map>
+
+#include "concerto/base/error.hpp"
+
+#include "data/build/lines.hpp"
+#include "load/prepared_source.hpp"
+#include "load/reading_rules.hpp"
+#include "table/layout/column_names.hpp"
+#include "table/parser/value_scan.hpp"
+#include "table/text/parse_number.hpp"
+
+namespace concerto {
+namespace {
+
+using config::ValueKind;
+
+ValueKind kind_of_prepared(const Config& config) {
+  ThreadPool pool(1);
+  const SharedKey key = AtRestKey::held_or_read(config.security.at_rest_key);
+  const PreparedSource source(config.data.train, pool);
+  const DataRecord& record = source.record;
+  if (!source.has_values() || record.is_implicit) return ValueKind::kNone;
+  if (record.names_objective) return ValueKind::kRatings;
+  if (record.summary.has_equal_values()) return ValueKind::kNone;
+  const bool were_summed = source.files->header().merging.duplicates == Duplicates::kSum;
+  return were_summed ? ValueKind::kAmounts : kind_by_name(record.read_as.columns.value);
+}
+
+}  // namespace
+
+ValueKind kind_by_name(const std::string& name) {
+  if (data::is_name_of_counts(name)) return ValueKind::kNone;
+  return name.empty() || data::is_digits(name) || data::is_name_of_ratings(name) ? ValueKind::kRatings
+                                                                                 : ValueKind::kAmounts;
+}
+
+ValueKind detect_value_kind(const Config& config) {
+  const std::string& path = config.data.train;
+  if (Dataset::is_prepared(path)) return kind_of_prepared(config);
+  const ReadOptions options = layout_options(config.data);
+  if (!builder::can_be_spilled(path, options.format)) {
+    ThreadPool pool(config.compute.threads);
+    data::ValueVariety variety;
+    variety.add(read_ratings(path, options, pool).values);
+    return variety.varies() ? ValueKind::kRatings : ValueKind::kNone;
+  }
+  const ColumnNames columns = recognize(path, options).columns;
+  const bool lacks_column = columns.value.empty() && !columns.user.empty();
+  const ValueKind kind = lacks_column ? ValueKind::kNone : kind_by_name(columns.value);
+  return kind != ValueKind::kNone && data::has_varying_values(path, options, config.compute.threads) ? kind
+                                                                                                     : ValueKind::kNone;
+}
+
+ValueLevels count_levels(const builder::Column<float>& values, const data::Team& team) {
+  constexpr unsigned kCutBits = 16;
+  std::vector<std::uint64_t> counts(std::size_t{1} << (32 - kCutBits));
+  values.for_each([&](std::span<const float> some) {
+    for (const float value : some) ++counts[std::bit_cast<std::uint32_t>(value + 0.0F) >> kCutBits];  // -0 becomes 0.
+  });
+  std::vector<std::uint64_t> own;  // Sending only the bins that are used keeps the message small.
+  for (std::uint32_t bin = 0; bin < counts.size(); ++bin) {
+    if (counts[bin] > 0) own.push_back(counts[bin] << kCutBits | bin);
+  }
+  std::map<float, EntryIndex> levels;
+  for (const std::vector<std::uint64_t>& bins : team.gather(own)) {
+    for (const std::uint64_t bin : bins)
+      levels[std::bit_cast<float>(static_cast<std::uint32_t>(bin << kCutBits))] += bin >> kCutBits;
+  }
+  return {levels.begin(), levels.end()};
+}
+
+std::pair<std::optional<double>, std::optional<double>> limits_without_marks(const ValueLevels& levels) {
+  constexpr std::size_t kFewestLevels = 4;
+  constexpr float kUsualMark = 99.0F;
+  if (levels.size() < kFewestLevels || levels.back().first < 3.0F) return {};
+  EntryIndex all = 0;
+  for (const auto& level : levels) all += level.second;
+  const auto is_commonest = [&](std::size_t k) {
+    return std::ranges::count_if(levels, [&](const auto& other) { return other.second >= levels[k].second; }) == 1;
+  };
+  const auto value = [&levels](std::size_t k) { return levels.at(k).first; };
+  // The limits lie in the middle of the gaps, so that later ratings a little beyond today's scale are kept.
+  std::optional<double> least;
+  for (std::size_t k = 0; k < 2 && value(k) <= 0.0F; ++k) {
+    const float gap = value(k + 1) - value(k);
+    const bool is_apart = gap >= 1.0F && gap > value(k + 2) - value(k + 1);
+    const bool is_mark = value(k) == 0.0F ? k == 0 || value(0) == -1.0F || least : value(k + 1) >= 0.0F;
+    if (is_mark && (is_apart || is_commonest(k))) least = value(k) + gap / 2.0;
+  }
+  // A rare, large value other than the usual mark is an outlier, which is capped.
+  const auto [highest, count] = levels.back();
+  const float next = value(levels.size() - 2);
+  const bool is_high_mark = next >= 3.0F && highest > 5.0F * next && (highest == kUsualMark || 100 * count > all);
+  return {least, is_high_mark ? std::optional((highest + next) / 2.0) : std::nullopt};
+}
+
+bool drops_marks(const DataSpec& spec, const ReadAs& read_as) {
+  return !spec.is_implicit && !spec.filters_values() && kind_by_name(read_as.columns.value) == ValueKind::kRatings;
+}
+
+}  // namespace concerto
