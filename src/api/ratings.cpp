@@ -15,7 +15,6 @@
 #include "data/spellings.hpp"
 #include "load/reading_rules.hpp"
 #include "load/value_meaning.hpp"
-#include "table/layout/column_names.hpp"
 #include "table/parser/value_scan.hpp"
 #include "table/text/ids.hpp"
 #include "table/text/times.hpp"
@@ -94,7 +93,7 @@ void Ratings::Entries::read_file(const std::filesystem::path& file, ReadOptions 
   const ReadAs found = recognize(file, options);
   if (!found.is_frame || found.is_parquet) origin.file = origin.name;
   origin.readership = note_inputs({{"", file}});
-  options.keep_times = (wants_times || data::is_name_of_counts(found.columns.value)) && !found.columns.time.empty();
+  options.keep_times = (wants_times || may_hold_amounts(found)) && !found.columns.time.empty();
   try {
     read = read_ratings(file, options, pool);
   } catch (const Error& error) {
@@ -109,9 +108,8 @@ config::ValueKind Ratings::Entries::value_kind(Config config) const {
   data::ValueVariety variety;
   variety.add(read.values);
   variety.add(values);
-  if (!variety.varies() && !is_prepared()) return config::ValueKind::kNone;
   config.data.train = origin.file;
-  return is_prepared() ? detect_value_kind(config) : kind_by_name(read.read_as.columns.value);
+  return is_prepared() ? detect_value_kind(config) : kind_of_values(read.read_as.columns.value, variety);
 }
 
 bool Ratings::Entries::is_prepared() const {

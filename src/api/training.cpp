@@ -114,7 +114,8 @@ void check_in_memory_data(const RawRatings& entries, const RatingsOrigin& origin
                 "ratings");
   }
   const bool needs_times = rules.key_requiring_times != nullptr || splits_by_time(data);
-  if ((needs_times || rules.wants_times) && origin.time_error) throw Error(*origin.time_error);
+  if ((needs_times || rules.wants_times || (rules.is_implicit && rules.use_values)) && origin.time_error)
+    throw Error(*origin.time_error);
   if (entries.times.empty() && rules.half_life_seconds > 0.0)
     log.warn("model.half_life has no effect, because the data has no timestamps");
   if (entries.times.empty() && data.split && data.split->by.starts_with("last")) {

@@ -125,9 +125,8 @@ std::string ConfigBuilder::infer_objective(const std::function<ValueKind(const C
     return {};
   }
   *this = std::move(implicit);
-  return "the data has no column of ratings that vary, so it is trained as implicit feedback; to fit values as they "
-         "are, "
-         "pass --objective explicit and select them with --columns value=NAME";
+  return "the data has no column of ratings that vary, so it is trained as implicit feedback; to fit values as "
+         "they are, pass --objective explicit and select them with --columns value=NAME";
 }
 
 void ConfigBuilder::require_choice_of_defaults(const ConfigBuilder& source) const {

@@ -192,7 +192,7 @@ struct DataSpec {
   /// Whether a value of 0 only marks its item as seen, and a negative value is a return, which cancels as much of its
   /// pair. A pair with nothing left is dropped. This holds even if the values are not used otherwise.
   bool nets_returns = false;
-  bool has_amounts = false;  ///< Whether the values are counts, of which a later return may cancel a part.
+  bool has_amounts = false;  ///< Whether the values may be counts, of which a later return may cancel a part.
   /// Above 0: a training entry that is so much older than the newest one counts half as much, and so on: its value is
   /// its weight, times the value where values are used. Needs times. Of equal pairs without values the newest counts.
   double half_life_seconds = 0.0;
@@ -246,7 +246,7 @@ struct DataSpec {
   /// Whether an update needs the earlier lines themselves, because the value and the latest time of a pair do not tell
   /// what becomes of it. `has_returns` is whether a value is negative.
   [[nodiscard]] bool needs_lines(bool has_times, bool has_returns) const noexcept {
-    if (nets_returns && (has_returns || (has_amounts && (has_times || !use_values)))) return true;
+    if (nets_returns && (has_returns || (has_amounts && !use_values))) return true;
     return has_times && (filters_values() || keeps_repeats || half_life_seconds > 0.0 ||
                          (use_values && duplicates != Duplicates::kLast));
   }

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <unordered_map>
+#include <unordered_set>
 
 #include <fmt/format.h>
 
@@ -11,6 +12,18 @@
 #include "data/features/words.hpp"
 
 namespace concerto {
+
+namespace {
+
+/// Returns whether more than a few of the first ids are near each other, as short ids in base 62 are.
+bool tells_spellings_apart(const IdMap& known) {
+  const RowIndex count = std::min<RowIndex>(known.size(), 1'000'000);
+  std::unordered_set<std::string> keys;
+  for (RowIndex row = 0; row < count; ++row) keys.insert(near_key(known.text(row)));
+  return count - keys.size() > 2 + count / 100;
+}
+
+}  // namespace
 
 std::string near_key(std::string_view id) {
   const std::string key = caseless_token(id);  // This is empty for a word such as "NA".
@@ -30,7 +43,7 @@ std::vector<NearId> find_near_ids(const IdMap& known, std::span<const std::strin
       while (const auto match = by_key.extract(key)) found.push_back({match.mapped(), id});
     }
   });
-  return found;
+  return found.empty() || !tells_spellings_apart(known) ? found : std::vector<NearId>();
 }
 
 void reject_near_ids(const IdMap& known, std::span<const std::string> unknown, std::span<const RowIndex> rows,

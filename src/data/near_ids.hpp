@@ -18,8 +18,9 @@ struct NearId {
 /// Returns `id` without leading zeros and with its case folded. Two ids are near each other if their keys are equal.
 [[nodiscard]] std::string near_key(std::string_view id);
 
-/// Returns those of `unknown` that are near a used id of `known`, each once and with the first such id. Costs at most
-/// one pass over `known`, and nothing if `unknown` is empty or `known` holds numbers, which ignore zeros anyway.
+/// Returns those of `unknown` that are near a used id of `known`, each once and with the first such id. Returns none
+/// if many known ids are near each other. Costs at most two passes over `known`, and nothing if `unknown` is empty or
+/// `known` holds numbers, which ignore zeros anyway.
 [[nodiscard]] std::vector<NearId> find_near_ids(const IdMap& known, std::span<const std::string> unknown);
 
 /// Checks a list of ids to remove or to block, of which `unknown` were not found and the others have the sorted `rows`.

@@ -59,10 +59,16 @@ std::vector<NamedEntry> unknown_test_entries(const PreparedDirectory& files, con
 
 RawRatings read_with_optional_times(const std::filesystem::path& path, const FileRules& rules, ThreadPool& pool) {
   const ReadOptions options = rules.layouts.options_for(rules.reading, path);
-  ReadOptions dated = options;
-  if (rules.building.wants_times && !options.keep_times)
-    dated.keep_times = dated.may_lack_times = !recognize(path, options).columns.time.empty();
-  return read_ratings(path, dated, pool);
+  if (rules.building.wants_times && !options.keep_times && !recognize(path, options).columns.time.empty()) {
+    ReadOptions dated = options;
+    dated.keep_times = dated.may_lack_times = true;
+    try {
+      return read_ratings(path, dated, pool);
+    } catch (const Error& error) {  // The read below reports any error that is not about the timestamps.
+      if (error.code() != ErrorCode::kBadInput) throw;
+    }
+  }
+  return read_ratings(path, options, pool);
 }
 
 bool needs_times(const std::optional<SplitOptions>& split) {
@@ -122,12 +128,11 @@ void read_and_build(const ReadLines& read, const BuildLines& build, const FileRu
   };
   ReadOptions dated = reading;
   if (!reading.keep_times) dated.keep_times = dated.may_lack_times = true;
-  const bool uses_times = reading.keep_times || rules.building.wants_times;
-  bool has_times = uses_times || rules.stores_times;
+  bool has_times = reading.keep_times || rules.building.wants_times || rules.stores_times;
   try {
     read_again(has_times ? dated : reading);
-  } catch (const Error& error) {  // Times that only a later update would need must not make a good file fail.
-    if (uses_times || !has_times || error.code() != ErrorCode::kBadInput) throw;
+  } catch (const Error& error) {  // Times that the result does not depend on must not make a good file fail.
+    if (reading.keep_times || rules.needs_valid_times || !has_times || error.code() != ErrorCode::kBadInput) throw;
     read_again(reading);
     has_times = false;
   }
@@ -139,7 +144,10 @@ void read_and_build(const ReadLines& read, const BuildLines& build, const FileRu
     building.caps_late_times = building.is_implicit;
   }
   const ColumnNames& columns = lines->metadata.read_as.columns;
-  const bool is_dated = !columns.time.empty() && !(columns.value.empty() && columns.event.empty());
+  // A column such as "time" may hold words like "weekend", which put no pair's lines in order.
+  const bool has_words = !has_times && rules.stores_times &&
+                         lines->metadata.read_as.first.time.find_first_of("0123456789") == std::string::npos;
+  const bool is_dated = !columns.time.empty() && !has_words && !(columns.value.empty() && columns.event.empty());
   if (is_dated && !needs_all_times && building.keeps_newest()) {
     // Most rating files have no duplicate pairs, so first try to build without timestamps. With value filters or
     // `keeps_repeats`, building can miss a duplicate, so check for them beforehand.

@@ -26,9 +26,10 @@ struct FileRules {
   std::optional<std::uint32_t> first_user = {};
   /// The candidate text layouts. The first one that fits a file replaces the layout in `reading`.
   FileLayouts layouts = {};
-  Log log = {};               ///< Receives a description of how the file was parsed.
-  bool only_pairs = false;    ///< Whether every user-item pair is used, regardless of its value.
-  bool stores_times = false;  ///< Whether the file has timestamps that a later update or run may need.
+  Log log = {};                    ///< Receives a description of how the file was parsed.
+  bool only_pairs = false;         ///< Whether every user-item pair is used, regardless of its value.
+  bool stores_times = false;       ///< Whether the file has timestamps that a later update or run may need.
+  bool needs_valid_times = false;  ///< Whether timestamps that are wanted or stored must be readable.
 };
 
 using ReadLines = std::function<builder::Lines(const ReadOptions&)>;

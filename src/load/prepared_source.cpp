@@ -14,7 +14,6 @@
 
 #include "data/build/repeats.hpp"
 #include "load/value_meaning.hpp"
-#include "table/layout/column_names.hpp"
 #include "table/text/times.hpp"
 
 namespace concerto {
@@ -219,7 +218,7 @@ void PreparedSource::complete_settings(Config& config) const {
 
 DataSpec PreparedSource::spec_of_run(const DataConfig& data, const DataSpec& rules) const {
   DataSpec spec = dataset_options(data, rules);
-  spec.has_amounts = data::is_name_of_counts(record.read_as.columns.value);
+  spec.has_amounts = may_hold_amounts(record.read_as);
   return spec;
 }
 

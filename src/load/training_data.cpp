@@ -28,7 +28,6 @@
 #include "load/value_meaning.hpp"
 #include "table/bytes/file_source.hpp"
 #include "table/bytes/part_files.hpp"
-#include "table/layout/column_names.hpp"
 #include "table/layout/events.hpp"
 #include "train/metrics/metrics.hpp"
 
@@ -370,6 +369,7 @@ class Building {
     describing_ = source_ ? Log() : how_.log;
 
     read_and_build(std::bind_front(&Building::read, this), std::bind_front(&Building::build, this), how_, space_);
+    loaded_.lacks_input |= how_.stores_times && !loaded_.has_read_times && !loaded_.read_as.columns.time.empty();
     loaded_.merging = {how_.building.duplicates, loaded_.counts.merged_duplicates, data_.events};
     if (to_ == nullptr && !test_.empty())
       loaded_.test = read_held_out_file(loader_, test_, loaded_, loaded_.test_facts, loaded_.test_visits);
@@ -397,10 +397,11 @@ class Building {
     const bool has_room = rules_.is_automatic || rules_.is_for_any_run ||
                           !team_.any(!can_fit_timestamps(entries, {loader_.budget.configured_bytes}));
     spec.wants_times = rules_.wants_times && has_times && has_room;
-    spec.has_amounts = data::is_name_of_counts(found.columns.value);
+    spec.has_amounts = may_hold_amounts(found);
     spec.is_updatable = rules_.keep_left_out && has_room;
     const bool should_store_times = has_times && (rules_.is_for_any_run || spec.updates_need_times());
     how.stores_times = should_store_times && spec.is_updatable;
+    how.needs_valid_times = spec.wants_times || (how.stores_times && rules_.is_implicit && !rules_.is_for_any_run);
     loaded_.lacks_input = should_store_times && !has_room;
     spec.keeps_places = to_ != nullptr && (rules_.is_for_any_run || rules_.keep_times || spec.wants_times);
     how.reading.keep_times =

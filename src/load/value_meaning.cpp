@@ -20,6 +20,12 @@ namespace {
 
 using config::ValueKind;
 
+ValueKind kind_by_name(const std::string& name) {
+  if (data::is_name_of_counts(name)) return ValueKind::kNone;
+  return name.empty() || data::is_digits(name) || data::is_name_of_ratings(name) ? ValueKind::kRatings
+                                                                                 : ValueKind::kAmounts;
+}
+
 ValueKind kind_of_prepared(const Config& config) {
   ThreadPool pool(1);
   const SharedKey key = AtRestKey::held_or_read(config.security.at_rest_key);
@@ -34,10 +40,9 @@ ValueKind kind_of_prepared(const Config& config) {
 
 }  // namespace
 
-ValueKind kind_by_name(const std::string& name) {
-  if (data::is_name_of_counts(name)) return ValueKind::kNone;
-  return name.empty() || data::is_digits(name) || data::is_name_of_ratings(name) ? ValueKind::kRatings
-                                                                                 : ValueKind::kAmounts;
+ValueKind kind_of_values(const std::string& name, const data::ValueVariety& values) {
+  const bool says_nothing = data::is_digits(name) || data::is_in_word_list(data::name_key(name), "value weight");
+  return !values.varies() || (says_nothing && values.look_like_counts()) ? ValueKind::kNone : kind_by_name(name);
 }
 
 ValueKind detect_value_kind(const Config& config) {
@@ -48,13 +53,16 @@ ValueKind detect_value_kind(const Config& config) {
     ThreadPool pool(config.compute.threads);
     data::ValueVariety variety;
     variety.add(read_ratings(path, options, pool).values);
-    return variety.varies() ? ValueKind::kRatings : ValueKind::kNone;
+    return kind_of_values("", variety);
   }
   const ColumnNames columns = recognize(path, options).columns;
   const bool lacks_column = columns.value.empty() && !columns.user.empty();
-  const ValueKind kind = lacks_column ? ValueKind::kNone : kind_by_name(columns.value);
-  return kind != ValueKind::kNone && data::has_varying_values(path, options, config.compute.threads) ? kind
-                                                                                                     : ValueKind::kNone;
+  if (lacks_column || data::is_name_of_counts(columns.value)) return ValueKind::kNone;
+  return kind_of_values(columns.value, data::scan_values(path, options, config.compute.threads));
+}
+
+bool may_hold_amounts(const ReadAs& read_as) {
+  return !read_as.columns.value.empty() && !data::is_name_of_ratings(read_as.columns.value);
 }
 
 ValueLevels count_levels(const builder::Column<float>& values, const data::Team& team) {
@@ -76,7 +84,7 @@ ValueLevels count_levels(const builder::Column<float>& values, const data::Team&
 }
 
 std::pair<std::optional<double>, std::optional<double>> limits_without_marks(const ValueLevels& levels) {
-  constexpr std::size_t kFewestLevels = 4;
+  constexpr std::size_t kFewestLevels = 3;
   constexpr float kUsualMark = 99.0F;
   if (levels.size() < kFewestLevels || levels.back().first < 3.0F) return {};
   EntryIndex all = 0;
@@ -87,11 +95,12 @@ std::pair<std::optional<double>, std::optional<double>> limits_without_marks(con
   const auto value = [&levels](std::size_t k) { return levels.at(k).first; };
   // The limits lie in the middle of the gaps, so that later ratings a little beyond today's scale are kept.
   std::optional<double> least;
-  for (std::size_t k = 0; k < 2 && value(k) <= 0.0F; ++k) {
+  for (std::size_t k = 0; k < 2 && k + 2 < levels.size(); ++k) {
     const float gap = value(k + 1) - value(k);
     const bool is_apart = gap >= 1.0F && gap > value(k + 2) - value(k + 1);
-    const bool is_mark = value(k) == 0.0F ? k == 0 || value(0) == -1.0F || least : value(k + 1) >= 0.0F;
-    if (is_mark && (is_apart || is_commonest(k))) least = value(k) + gap / 2.0;
+    // No rating lies below a mark, and none above it is negative. Both -1 and 0 may be marks.
+    const bool may_be_mark = value(k) <= 0.0F && value(k + 1) >= 0.0F && (k == 0 || value(0) == -1.0F);
+    if (may_be_mark && (is_apart || (value(k) >= -1.0F && is_commonest(k)))) least = value(k) + gap / 2.0;
   }
   // A rare, large value other than the usual mark is an outlier, which is capped.
   const auto [highest, count] = levels.back();

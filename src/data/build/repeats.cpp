@@ -48,18 +48,23 @@ EntryIndex subtract_returns(const RawRatings& raw, std::span<float> values, std:
     // Of lines with the same time, the returns come last, so that the order of the lines does not matter.
     if (pair.size() > 1 && !raw.times.empty())
       std::ranges::sort(pair, {}, [&](EntryIndex i) { return std::tuple(raw.times[i], values[i] < 0.0F, i); });
-    for (std::size_t k = 0; k < pair.size(); ++k) {
-      if (values[pair[k]] > 0.0F || parts[pair[k]] != Part::kTrain) continue;
-      const float returned = -values[pair[k]];
-      float left = returned;
-      parts[pair[k]] = Part::kDropped;
-      for (std::size_t step = 1; step < pair.size() && left > 0.0F; ++step) {
-        const EntryIndex other = pair[step <= k ? k - step : step];
-        if (values[other] <= 0.0F || parts[other] != Part::kTrain) continue;
-        const float taken = std::min(left, values[other]);
+    std::size_t open = 0;  // The purchases with something left move to the front of `pair`.
+    float returned = 0.0F;
+    float left = 0.0F;
+    for (const EntryIndex line : pair) {
+      if (values[line] > 0.0F) {
+        pair[open++] = line;
+      } else {
+        parts[line] = Part::kDropped;
+        left -= values[line];
+        returned = left;
+      }
+      while (left > 0.0F && open > 0) {
+        float& value = values[pair[open - 1]];
+        const float taken = std::min(left, value);
         left -= taken;
-        values[other] -= taken;
-        if (values[other] <= kRounding * returned) parts[other] = Part::kDropped;
+        value -= taken;
+        if (value <= kRounding * returned) parts[pair[--open]] = Part::kDropped;
       }
     }
   });

@@ -122,9 +122,19 @@ class LineMerger {
   /// Joins the new lines of one pair with its stored ones.
   void add_pair(std::span<const InputLine> added) {
     std::vector<InputLine> lines = stored_lines(added.front().user, added.front().item);
+    const bool has_lines = !lines.empty();
+    if (!has_lines) lines = lines_of_entries(added.front().user, added.front().item);
     if (has_counts_ && before_.merged_until) {
       for (const InputLine& line : lines) append_line(earlier_, line);
     }
+    // An entry without amounts would outlast a return, although the lines that it stands for have come again.
+    const auto is_earlier_purchase = [this](const InputLine& line) {
+      return !is_always_new(line) && line.value > 0.0F &&
+             (line.time <= to_ticks(before_.end) || before_.end <= data::kUndated);
+    };
+    if (!rules_.use_values && !has_lines && std::ranges::min(added, {}, &InputLine::value).value < 0.0F &&
+        std::ranges::any_of(added, is_earlier_purchase))
+      lines.clear();
     std::ranges::stable_sort(lines, {}, kKeyOfLine);
     const std::int64_t latest = lines.empty() ? kMissingTime : lines.back().time;
     const std::int64_t untimed = std::max(to_ticks(settings_.end), latest + (latest > kMissingTime ? 1 : 0));
@@ -198,7 +208,6 @@ class LineMerger {
     return has_marks_ ? EventWeights::marked(value * factor, EventWeights::is_shown(value)) : value * factor;
   }
 
-  /// Returns the lines of a pair. If they are not stored, each trained entry stands for one.
   [[nodiscard]] std::vector<InputLine> stored_lines(RowIndex user, RowIndex item) const {
     std::vector<InputLine> lines;
     if (const InputLines* input = before_.lines.get()) {
@@ -209,7 +218,12 @@ class LineMerger {
     if (lines.empty())
       std::ranges::copy(std::ranges::equal_range(others_, std::pair(user, item), {}, kPairOfLine),
                         std::back_inserter(lines));
-    if (!lines.empty()) return lines;
+    return lines;
+  }
+
+  /// Returns lines that stand for the trained entries of a pair whose own lines are not stored.
+  [[nodiscard]] std::vector<InputLine> lines_of_entries(RowIndex user, RowIndex item) const {
+    std::vector<InputLine> lines;
     const CompressedRows& trained = before_.trained.rows;
     std::int64_t time = kMissingTime;
     for (const EntryIndex e : positions_of_pair(trained, user, item)) {

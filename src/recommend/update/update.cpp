@@ -6,6 +6,7 @@
 #include <array>
 #include <cmath>
 #include <memory>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -24,6 +25,7 @@
 #include "config/parsing/period.hpp"
 #include "data/build/id_ranks.hpp"
 #include "data/build/selection.hpp"
+#include "data/build/split.hpp"
 #include "data/extended_ids.hpp"
 #include "data/near_ids.hpp"
 #include "data/pair_sample.hpp"
@@ -34,6 +36,7 @@
 #include "load/more_rows.hpp"
 #include "load/provenance.hpp"
 #include "load/user_items.hpp"
+#include "load/value_meaning.hpp"
 #include "machine/engine.hpp"
 #include "model/lineage.hpp"
 #include "recommend/adjust/adjust.hpp"
@@ -43,7 +46,6 @@
 #include "recommend/update/line_merging.hpp"
 #include "recommend/update/stored_features.hpp"
 #include "recommend/update/touched_rows.hpp"
-#include "table/layout/column_names.hpp"
 #include "table/layout/events.hpp"
 #include "table/reader.hpp"
 #include "table/text/text_fields.hpp"
@@ -142,6 +144,28 @@ void require_common_ids(const Model& old, std::span<const InputLine> lines, cons
               name);
 }
 
+/// Returns whether `pairs` have neither the lines nor the times that timed lines are merged with. A model of an earlier
+/// release has none, nor has one that was trained without times.
+bool lacks_lines(const KnownPairs& pairs, const DataSpec& rules) {
+  return !pairs.lines && (rules.needs_lines(true, false) || (rules.keeps_newest() && !pairs.seconds));
+}
+
+/// Throws if timed lines repeat most pairs of a model that sums their values, but does not know when its log ends.
+void require_new_lines(const KnownPairs& known, const MergedPairs& merged, const DataSpec& rules,
+                       const std::string& name) {
+  const CompressedRows& trained = known.trained.rows;
+  if (!lacks_lines(known, rules) || known.merged_until || !rules.use_values || rules.keeps_newest() ||
+      trained.entries() < 100)
+    return;
+  const CompressedMatrix timed = without_pairs(merged.touched.view(), merged.fresh.view());
+  if (2 * (timed.columns.size() - without_pairs(timed.view(), trained).columns.size()) <= trained.entries()) return;
+  throw Error(
+      ErrorCode::kBadInput,
+      "this repeats most pairs of the model, which does not store its lines and so would count them twice; pass "
+      "only new lines, or all earlier ones as --history (history= in Python)",
+      name);
+}
+
 /// Returns the interactions that `old` stores.
 KnownPairs stored_pairs(const Model& old, const DataSpec& rules) {
   if (!old.seen) return {};
@@ -155,9 +179,7 @@ KnownPairs stored_pairs(const Model& old, const DataSpec& rules) {
                    old.trained.merged_until,
                    history_end_time(old).seconds};
   pairs.untrained.rows = std::min(pairs.untrained.rows, old.user_ids.size());
-  // A model of an earlier release has neither the lines nor the times of its ratings.
-  const bool needs_more = rules.needs_lines(true, false) || (rules.keeps_newest() && !pairs.seconds);
-  if (!pairs.lines && !pairs.merged_until && needs_more && pairs.end > data::kUndated) pairs.merged_until = pairs.end;
+  if (lacks_lines(pairs, rules) && !pairs.merged_until && pairs.end > data::kUndated) pairs.merged_until = pairs.end;
   return pairs;
 }
 
@@ -270,8 +292,26 @@ bool has_same_lines(const SeenItems& before, const SeenItems& after) {
                            std::ranges::equal(before.lines->by_user.rows.values, after.lines->by_user.rows.values)));
 }
 
+/// Returns the settings of `old`, with what only `added` shows: the order of dates, or a mark for "not rated".
+StoredConfig config_after_update(const Model& old, const RawRatings& added, ThreadPool& pool) {
+  if (old.config.empty()) return old.config;
+  Json config = Json::parse(old.config.json());
+  Json& data = config["data"];
+  if (old.config->data.date_order.empty() && !added.read_as.date_order.empty())
+    data["date_order"] = added.read_as.date_order;
+  if (!old.objective.is_implicit() && drops_marks(entry_rules(old, std::nullopt), added.read_as)) {
+    const builder::Workspace space(pool);
+    builder::Column<float> values(space);
+    values.write(0, added.values);
+    const auto [least, most] = limits_without_marks(count_levels(values, {}));
+    if (least && *least < old.lowest_value) data["min_value"] = *least;
+    if (most && *most > old.highest_value) data["max_value"] = *most;
+  }
+  return StoredConfig(config.dump());
+}
+
 /// Returns a model with the extended ids and the settings of `old`, but without factors, features or interactions.
-Model model_with_extended_ids(const Model& old, const RawRatings& added) {
+Model model_with_extended_ids(const Model& old, const RawRatings& added, ThreadPool& pool) {
   Model model;
   model.objective = old.objective;
   model.user_ids = extended_ids(old.user_ids, added.users, added.shape_users);
@@ -279,13 +319,7 @@ Model model_with_extended_ids(const Model& old, const RawRatings& added) {
   model.values_ignored = old.values_ignored;
   model.lowest_value = old.lowest_value;
   model.highest_value = old.highest_value;
-  model.config = old.config;
-  if (const std::string& order = added.read_as.date_order;
-      !order.empty() && old.config->data.date_order.empty() && !old.config.empty()) {
-    Json config = Json::parse(old.config.json());
-    config["data"]["date_order"] = order;
-    model.config = StoredConfig(config.dump());
-  }
+  model.config = config_after_update(old, added, pool);
   model.trained = old.trained;
   model.reference_time = old.reference_time;
   model.adjustments = old.adjustments;
@@ -312,14 +346,28 @@ std::shared_ptr<Backend> choose_update_backend(const std::string& name, const st
 }  // namespace
 
 Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, const Log& log) {
-  // Passing interactions of a removed user or item is the way to bring it back.
+  // A new interaction of a removed user or item brings it back. One that an export only repeats does not.
   Removals removals = old.trained.removed;
-  const RawRatings& added = data.added;
-  for (EntryIndex line = 0; line < added.size() && !removals.empty(); ++line) {
-    removals.erase(removal_key(Side::kUsers, added.users.text(added.users.values[line])));
-    removals.erase(removal_key(Side::kItems, added.items.text(added.items.values[line])));
+  if (removals.empty()) return learn_interactions(old, data, pool, log);
+  RawRatings added = data.added;
+  const double end = history_end_time(old).seconds;
+  const std::vector<double> seconds = data::times_to_seconds(added.times);
+  const auto keys_of = [&added](EntryIndex line) {
+    return std::array{removal_key(Side::kUsers, added.users.text(added.users.values[line])),
+                      removal_key(Side::kItems, added.items.text(added.items.values[line]))};
+  };
+  for (EntryIndex line = 0; line < added.size(); ++line) {
+    if (!seconds.empty() && seconds[line] > data::kUndated && seconds[line] <= end) continue;
+    for (const std::string& key : keys_of(line)) removals.erase(key);
   }
-  Model model = learn_interactions(old, data, pool, log);
+  std::vector<Part> parts;
+  for (EntryIndex line = 0; line < added.size(); ++line) {
+    const auto [user, item] = keys_of(line);
+    parts.push_back(removals.contains(user) || removals.contains(item) ? Part::kDropped : Part::kTrain);
+  }
+  keep_training_part(added, parts);
+  drop_unused_labels(added, pool);
+  Model model = learn_interactions(old, {added, data.name, data.history, data.backend}, pool, log);
   model.trained.removed = std::move(removals);
   return model;
 }
@@ -327,7 +375,7 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
 Model learn_interactions(const Model& old, const UpdateData& data, ThreadPool& pool, const Log& log) {
   require_updatable(old, data, pool);
   data::require_clear_events(data.added.read_as, data.name);
-  Model model = model_with_extended_ids(old, data.added);
+  Model model = model_with_extended_ids(old, data.added, pool);
   require_integer_ids(old.user_id_type, old.user_ids, model.user_ids, "user", data.name);
   require_integer_ids(old.item_id_type, old.item_ids, model.item_ids, "item", data.name);
   std::vector<InputLine> lines = lines_in_rows(data.added, model, pool, data.events);
@@ -337,11 +385,13 @@ Model learn_interactions(const Model& old, const UpdateData& data, ThreadPool& p
 
   DataSpec rules = entry_rules(old, std::nullopt);
   rules.half_life_seconds = history_rules(old, data.added).half_life_seconds;
+  rules.has_amounts = may_hold_amounts(data.added.read_as);
   KnownPairs known = stored_pairs(old, rules);
-  const bool uses_history = data.history != nullptr && (!old.seen || known.merged_until);
+  std::tie(rules.min_value, rules.max_value) = std::tie(model.config->data.min_value, model.config->data.max_value);
+  const bool uses_history = data.history != nullptr && (!old.seen || known.merged_until || lacks_lines(known, rules));
   if (data.history != nullptr && !uses_history)
     log.info("the history is not needed, because the model stores its interactions");
-  rules.has_amounts = data::is_name_of_counts(data.added.read_as.columns.value);
+
   const std::span<const float> earlier_values = uses_history                         ? data.history->values
                                                 : known.lines && !known.merged_until ? known.lines->by_user.rows.values
                                                                                      : known.trained.rows.values;
@@ -360,6 +410,7 @@ Model learn_interactions(const Model& old, const UpdateData& data, ThreadPool& p
     known.reference_time = settings.end;
   }
   const MergedPairs merged = merge_lines(known, std::exchange(lines, {}), settings, pool);
+  if (!uses_history) require_new_lines(known, merged, rules, data.name);
   const CompressedRows& before = known.trained.rows;
   const CompressedRows& by_user = merged.all.trained.rows;
   cap_sums(model, before, *merged.matrix, data, log);

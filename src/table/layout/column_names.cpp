@@ -123,8 +123,9 @@ int value_score(std::string_view name) {
       "ordered purchased sold sales line transaction val";
   const bool is_clear = std::ranges::all_of(
       words_of_name(name), [&](const std::string& word) { return is_in_word_list(word, kOfInteraction); });
-  const bool is_rating = has_listed_word(name, "rating ratings stars overall") || name_key(name) == "reviewscore";
-  if (name_key(name) == "quantityordered") return kClearNameScore;
+  const bool is_rating = has_listed_word(name, "rating ratings stars overall") ||
+                         is_in_word_list(name_key(name), "reviewscore userscore myscore");
+  if (is_in_word_list(name_key(name), "quantityordered cnt")) return kClearNameScore;
   if (!is_clear) return 0;
   if (is_rating) return kClearNameScore + 1;
   return has_listed_word(name, "quantity quantities qty units") ? kClearNameScore : 0;
@@ -224,9 +225,9 @@ bool is_name_of_ratings(std::string_view name) {
 bool is_name_of_counts(std::string_view name) {
   return !is_name_of_ratings(name) &&
          has_listed_word(name,
-                         "quantityordered quantity quantities qty units count counts cnt playcount play plays listens "
-                         "streams click "
-                         "clicks view views pageviews visits downloads purchases frequency freq menge anzahl cantidad");
+                         "quantity quantities quantityordered qty units count counts cnt playcount play plays listens "
+                         "streams click clicks view views pageviews visits downloads purchases frequency freq menge "
+                         "anzahl cantidad");
 }
 
 int list_name_score(std::string_view name, ColumnRole role) {

@@ -746,9 +746,9 @@ char detect_item_separator(const TableSample& table, unsigned column) {
   for (const Fields& line : table.lines) cells.insert(cell_at(line, column));
   ListSplitter list;
   for (const char mark : {'|', ';', ','}) {
-    std::map<std::string_view, std::array<std::size_t, 2>>
-        counts;  // How often a part comes first, and how often later.
-    std::set<std::size_t> lengths;
+    // How often a part comes first, and how often later.
+    std::map<std::string_view, std::array<std::size_t, 2>> counts;
+    std::multiset<std::size_t> lengths;
     for (const std::string_view cell : cells) {
       list.split_at(cell, mark);
       const Fields& parts = list.elements();
@@ -761,9 +761,9 @@ char detect_item_separator(const TableSample& table, unsigned column) {
       repeated += count[0] + count[1] > 1 ? 1 : 0;
       moving += count[0] > 0 && count[1] > 0 ? 1 : 0;
     }
-    // Pairs may be routes or matches, and keys of one length may consist of numbers.
-    const bool may_be_lists =
-        *lengths.rbegin() > 2 && (lengths.size() > 1 || column_name(table.names, column).ends_with('s'));
+    // Pairs may be routes or matches, keys of one length may consist of numbers, and a few names may have commas.
+    const bool may_be_lists = *lengths.rbegin() > 2 && 3 * lengths.count(1) <= 2 * cells.size() &&
+                              (*lengths.begin() < *lengths.rbegin() || column_name(table.names, column).ends_with('s'));
     if (may_be_lists && moving > 1 && 4 * moving >= repeated) return mark;
   }
   return '\0';

@@ -379,11 +379,7 @@ bool TextParser::take_time(unsigned field, std::int64_t& time) {
       facts_.first_bad_date = {facts_.lines, field + 1, quote(fields_[field]) + " " + kNoTimestamp};
     return false;
   }
-  reject_line(field + 1, quote(fields_[field]) + " " + kNoTimestamp);
-  if (facts_.problem || !rules_.may_lack_times) return false;
-  --facts_.skipped;  // Undo the count of `reject_line`. Times are optional, so the line is kept as if its time were
-                     // missing.
-  return true;
+  return reject_line(field + 1, quote(fields_[field]) + " " + kNoTimestamp);
 }
 
 bool TextParser::reject_line(unsigned field, std::string message) {

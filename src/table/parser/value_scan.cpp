@@ -2,7 +2,10 @@
 #include "table/parser/value_scan.hpp"
 
 #include <algorithm>
+#include <cmath>
 #include <exception>
+#include <iterator>
+#include <set>
 
 #include "table/parser/entry_sink.hpp"
 #include "table/parser/text_reader.hpp"
@@ -11,15 +14,17 @@ namespace concerto::data {
 namespace {
 
 /// Ends the reading early.
-struct ValuesVary : std::exception {};
+struct ValuesSettled : std::exception {};
 
 class ValueScan final : public EntrySink {
  public:
+  explicit ValueScan(ValueVariety& variety) : variety_(variety) {}
+
   void begin(const ParseRules& rules) override { has_values_ = rules.layout.has_values(); }
   void number_labels(TextParser& /*chunk*/) override {}
   void append(const TextParser& chunk, double /*progress*/) override {
     if (has_values_) variety_.add({chunk.values(), chunk.size()});
-    if (variety_.varies()) throw ValuesVary();
+    if (variety_.is_settled()) throw ValuesSettled();
   }
   std::string sort_labels(std::size_t /*side*/, bool /*saw_decimal*/, IdColumn& /*column*/) override { return {}; }
   std::string dominant_missing_word(std::size_t /*side*/, const IdColumn& /*column*/) override { return {}; }
@@ -27,12 +32,13 @@ class ValueScan final : public EntrySink {
 
  private:
   bool has_values_ = false;
-  ValueVariety variety_;
+  ValueVariety& variety_;
 };
 
 }  // namespace
 
-void ValueVariety::add(std::span<const float> values) noexcept {
+void ValueVariety::add(std::span<const float> values) {
+  std::copy_n(values.begin(), std::min(values.size(), kFirstValues - first_.size()), std::back_inserter(first_));
   for (const float value : values) {
     lowest_ = std::min(lowest_, value);
     highest_ = std::max(highest_, value);
@@ -40,14 +46,27 @@ void ValueVariety::add(std::span<const float> values) noexcept {
   }
 }
 
-bool has_varying_values(const std::filesystem::path& path, ReadOptions options, unsigned threads) try {
+bool ValueVariety::look_like_counts() const {
+  constexpr std::size_t kMoreThanAScale = 100;
+  constexpr float kLongTail = 4.0F;  // The least ratio of the 95th percentile to the median.
+  std::vector<float> sorted = first_;
+  std::ranges::sort(sorted);
+  return std::set(sorted.begin(), sorted.end()).size() > kMoreThanAScale &&
+         std::ranges::all_of(sorted, [](float value) { return value >= 1.0F && value == std::floor(value); }) &&
+         sorted[sorted.size() * 95 / 100] > kLongTail * sorted[sorted.size() / 2];
+}
+
+ValueVariety scan_values(const std::filesystem::path& path, ReadOptions options, unsigned threads) {
   options.chunk_bytes = std::size_t{1} << 16U;
+  options.may_lack_values = true;
   ThreadPool pool(threads);
-  ValueScan scan;
-  (void)read_text(path, options, scan, pool);
-  return false;
-} catch (const ValuesVary&) {
-  return true;
+  ValueVariety variety;
+  ValueScan scan(variety);
+  try {
+    (void)read_text(path, options, scan, pool);
+  } catch (const ValuesSettled&) {  // NOLINT(bugprone-empty-catch): the result is complete
+  }
+  return variety;
 }
 
 }  // namespace concerto::data

@@ -4,6 +4,7 @@
 #include <filesystem>
 #include <limits>
 #include <span>
+#include <vector>
 
 #include "table/reader.hpp"
 
@@ -12,18 +13,26 @@ namespace concerto::data {
 /// Collects values, and tells whether they say more than that an interaction has happened or not.
 class ValueVariety {
  public:
-  void add(std::span<const float> values) noexcept;
+  void add(std::span<const float> values);
   /// Returns false if all values are equal, or all are 0 or 1, as true and false are.
   [[nodiscard]] bool varies() const noexcept { return lowest_ < highest_ && !are_flags_; }
 
+  /// Returns whether the first values are positive integers with a long tail, as numbers of plays are.
+  [[nodiscard]] bool look_like_counts() const;
+  /// Returns whether more values would change no answer.
+  [[nodiscard]] bool is_settled() const noexcept { return varies() && first_.size() == kFirstValues; }
+
  private:
+  static constexpr std::size_t kFirstValues = 2000;
+
+  std::vector<float> first_;
   float lowest_ = std::numeric_limits<float>::max();
   float highest_ = std::numeric_limits<float>::lowest();
   bool are_flags_ = true;
 };
 
-/// Reads a table only until `ValueVariety::varies` holds, which for ratings is in its first lines. Throws the errors
+/// Reads a table only until the result is settled, which for ratings is in its first lines. Throws the errors
 /// of `read_ratings`.
-[[nodiscard]] bool has_varying_values(const std::filesystem::path& path, ReadOptions options, unsigned threads);
+[[nodiscard]] ValueVariety scan_values(const std::filesystem::path& path, ReadOptions options, unsigned threads);
 
 }  // namespace concerto::data

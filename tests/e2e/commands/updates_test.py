@@ -99,6 +99,37 @@ class ObjectiveTest(ModelTest):
         self.assertIn('such as "11" from "00011"', done.stderr)
         self.run_well("update", "m", self.data("new.csv", ["11,i1", "00012,i1"]), "--out", "n")
 
+    def entries(self, model):
+        return json.loads(self.run_well("inspect", model, "--json"))["trained"]["entries"]
+
+    def test_a_mark_for_not_rated_may_first_appear_in_an_update(self):
+        header = "user,item,rating"
+        rows = [f"u{k % 20},i{k % 23},{1 + k % 5}" for k in range(200)]
+        self.run_well("train", self.data("log.csv", rows, header), "--factors", 4, "--out", "m")
+        new = [f"new,i{k},{value}" for k, value in enumerate((-1, -1, 1, 2, 3, 4, 5))]
+        self.run_well("update", "m", self.data("new.csv", new, header), "--out", "m")
+        self.assertEqual(self.entries("m"), 205)
+
+    def test_a_repeated_export_brings_no_removed_id_back(self):
+        header = "user,item,date"
+        rows = [f"u{k % 20},i{k % 23},2025-04-{1 + k // 10:02}" for k in range(200)]
+        self.run_well("train", self.data("log.csv", rows, header), "--factors", 4, "--out", "m")
+        self.run_well("update", "m", "--remove-users", "u1", "--out", "m")
+        self.run_well("update", "m", self.data("grown.csv", [*rows, "new,i1,2025-04-21"], header), "--out", "m")
+        self.assertFalse(self.knows("u1"))
+        self.run_well("update", "m", self.data("later.csv", ["u1,i1,2025-04-22"], header), "--out", "m")
+        self.assertTrue(self.knows("u1"))
+
+    def test_a_model_without_its_lines_needs_the_history_for_a_repeated_export(self):
+        header = "user,item,quantity,date"
+        rows = [f"u{k % 20},i{k % 23},2,2025-04-{1 + k // 10:02}" for k in range(200)]
+        self.run_well("train", self.data("log.csv", rows, header), "--factors", 4, "--columns", "time=none",
+                      "--objective", "implicit", "--set", "model.values=weight", "--out", "m")
+        update = ("update", "m", "log.csv", "--columns", "time=date", "--out", "n")
+        self.assertIn("would count them twice", self.call(*update).stderr)
+        self.run_well(*update, "--history", "log.csv")
+        self.assertEqual(json.loads(self.run_well("inspect", "n", "--json"))["highest_value"], 2)
+
     def test_a_short_history_is_refused(self):
         rows = [f"u{k % 20},i{k % 23}" for k in range(200)]
         self.run_well("train", self.data("log.csv", rows), "--factors", 4, "--set=output.keep_seen=false", "--out", "m")

@@ -129,6 +129,7 @@ class ValuesTest(ProgramTest):
                                       ("liked", [(*row[:2], row[2] > 2) for row in rows], "implicit"),
                                       ("play_count", rows, "implicit"), ("Quantity", rows, "implicit"),
                                       ("rating", rows, "explicit"), ("temperature", rows, "explicit"),
+                                      ("weight", [(*row[:2], 9999 // k) for k, row in enumerate(rows, 1)], "implicit"),
                                       ("rating", [*ones, *rows], "explicit")):
             with self.subTest(name=name, expected=expected):
                 self.table("data.csv", table, f"user,item,{name}")

@@ -100,7 +100,7 @@ class ExportHistory {
   }
 
   [[nodiscard]] std::string header() const {
-    const char* const column = std::array{"", ",rating", ",quantity", ",event"}.at(static_cast<std::size_t>(values_));
+    const char* const column = std::array{"", ",rating", amounts_, ",event"}.at(static_cast<std::size_t>(values_));
     return fmt::format("user,item{}{}\n", column, has_times_ ? ",timestamp" : "");
   }
 
@@ -118,6 +118,7 @@ class ExportHistory {
   std::mt19937 random_;
   ExportValues values_;
   bool has_times_;
+  const char* amounts_ = draw(2) == 0 ? ",quantity" : ",amount";
   ShopLog truth_;
   ShopLog exported_;
   std::string untimed_;

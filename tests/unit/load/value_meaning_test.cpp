@@ -34,6 +34,7 @@ TEST(ValueMeaning, OtherwiseItIsARating) {
   for (const ValueLevels& marks : std::vector<ValueLevels>{{{0.0F, 399}},
                                                            {{-1.0F, 5}, {0.0F, 9}},
                                                            {{-2.0F, 5}, {-1.0F, 5}, {0.0F, 900}},
+                                                           {{-2.0F, 5}, {-1.0F, 900}, {0.0F, 5}},
                                                            {{10.0F, 900}},
                                                            {{5000.0F, 1}}})
     EXPECT_EQ(kept_with_marks(marks).size(), 5 + marks.size());

@@ -70,7 +70,7 @@ void run_update(const UpdateArguments& arguments, Console& console) {
       std::optional<Ratings> history;
       const auto read = [&](const std::string& file) {
         Ratings ratings = model.read(file, arguments.files);
-        if (!ratings.warning().empty()) console.log.warn(ratings.warning());
+        log_file_layout(file, ratings.read_as(), console.log);
         return ratings;
       };
       if (!arguments.history.empty()) history = read(arguments.history);
