@@ -1,5 +1,5 @@
 // The store: where the processes of a job find each other and agree. A small, consistent map from keys to values with
-// revisions, leases, watches and locks; the embedded one lives in the first launcher, the other is etcd.
+// revisions, leases and watches; the embedded one lives in the first launcher, the other is etcd.
 //
 // Every change gets the next revision of the whole store. Keys are job-relative paths ("members/3"); an implementation
 // puts them under the job's prefix and nobody reaches outside. Calls block up to the client's time limit and are
@@ -74,23 +74,13 @@ class StoreWatch {
   virtual void interrupt() noexcept = 0;
 };
 
-/// A held lock. `fencing` is the create revision of its key: a later holder's is higher, so that whoever is shown a
-/// lower one than before refuses. Destroying it releases the lock, as the end of its lease does; it waits for the store
-/// for the time of a call, and where that was in vain the release follows when its lease is next kept alive. After its
-/// client is destroyed only the lease ends it.
-class StoreLock {
- public:
-  virtual ~StoreLock() = default;
-  [[nodiscard]] virtual Revision fencing() const noexcept = 0;
-};
-
 class Store {
  public:
   virtual ~Store() = default;
   /// "embedded at 10.0.0.1:4711", "etcd at https://..."
   [[nodiscard]] virtual std::string description() const = 0;
   /// For a process that is ending: calls that wait now, and all later ones, take at most `limit` from their beginning.
-  /// It never raises a limit, nor shortens what was given to lock() or a watch. From any thread.
+  /// It never raises a limit, nor shortens what was given to a watch. From any thread.
   virtual void limit_calls([[maybe_unused]] std::chrono::milliseconds limit) noexcept {}
 
   [[nodiscard]] virtual Result<Revision> put(std::string_view key, std::string_view value, LeaseId lease = 0) = 0;
@@ -119,12 +109,6 @@ class Store {
 
   /// Changes of keys with `prefix` after revision `after` (as list() gave it).
   [[nodiscard]] virtual Result<std::unique_ptr<StoreWatch>> watch(std::string_view prefix, Revision after) = 0;
-
-  /// Waits up to `limit` to be the holder of the lock `name`, in the order in which holders asked; kTimeout if it is
-  /// not by then, kLost if the lease ends. The lock ends with `lease`, and whoever lets the lease end learns of it only
-  /// by being refused for its fencing. Locks have names of their own: they are no keys.
-  [[nodiscard]] virtual Result<std::unique_ptr<StoreLock>> lock(std::string_view name, LeaseId lease,
-                                                                std::chrono::milliseconds limit) = 0;
 };
 
 }  // namespace concerto

@@ -42,8 +42,8 @@ struct StoreServerLimits {
 
 /// The embedded store's server: serves from its construction to its destruction, on threads of its own and of the
 /// network. Clients may do what roles.hpp allows, and use only leases that they were granted themselves;
-/// launchers may use all leases. A lock `name` is taken by whoever may write "locks/NAME". Contents end with it: the
-/// clients of a server that another replaces at the same address fail with kLost.
+/// launchers may use all leases. Contents end with it: the clients of a server that another replaces at the same
+/// address fail with kLost.
 class StoreServer {
  public:
   virtual ~StoreServer() = default;
@@ -59,7 +59,7 @@ class StoreServer {
                                                                       AuditSink audit = {});
 
 /// A client of the server at `address`, which has to show that it is `server`. Connects with the first call, and anew
-/// whenever the connection was lost; `network` outlives the client, its watches and its locks.
+/// whenever the connection was lost; `network` outlives the client and its watches.
 [[nodiscard]] std::unique_ptr<Store> make_embedded_store(Network& network, const std::string& address,
                                                          const Identity& server, const StoreLimits& limits = {});
 

@@ -1,5 +1,5 @@
 // A store in a folder of the machine, for tests whose ranks are threads or processes of it: each key is a file. It has
-// what a rendezvous needs; leases and locks it refuses.
+// what a rendezvous needs; leases it refuses.
 #pragma once
 
 #include <array>
@@ -82,9 +82,6 @@ class FolderStore final : public Store {
   [[nodiscard]] Result<std::unique_ptr<StoreWatch>> watch(std::string_view prefix, Revision) override {
     return std::unique_ptr<StoreWatch>(std::make_unique<Watch>(*this, std::string(prefix)));
   }
-  [[nodiscard]] Result<std::unique_ptr<StoreLock>> lock(std::string_view, LeaseId, std::chrono::milliseconds) override {
-    return refusal();
-  }
 
  private:
   /// Every batch is the whole contents of the prefix.
@@ -126,7 +123,7 @@ class FolderStore final : public Store {
     bool is_begun_ = false;
   };
 
-  static Failure refusal() { return {FailureKind::kRefused, "a folder has no leases and locks"}; }
+  static Failure refusal() { return {FailureKind::kRefused, "a folder has no leases"}; }
 
   /// Keys have slashes, files must not.
   [[nodiscard]] std::filesystem::path file_of(std::string_view key) const {

@@ -109,10 +109,6 @@ class EmbeddedStore final : public Store {
     return std::unique_ptr<StoreWatch>(std::make_unique<EmbeddedWatch>(client_, prefix, from));
   }
 
-  [[nodiscard]] Result<std::unique_ptr<StoreLock>> lock(std::string_view, LeaseId, std::chrono::milliseconds) override {
-    return Failure{FailureKind::kRefused, "the store has no locks"};
-  }
-
  private:
   /// A call whose answer is an `Answered`.
   template <class Answered>

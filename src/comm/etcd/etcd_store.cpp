@@ -127,10 +127,6 @@ class EtcdStore final : public Store {
     return std::unique_ptr<StoreWatch>(std::make_unique<EtcdWatch>(cluster_, full(prefix), keys_.size(), after));
   }
 
-  [[nodiscard]] Result<std::unique_ptr<StoreLock>> lock(std::string_view, LeaseId, std::chrono::milliseconds) override {
-    return Failure{FailureKind::kRefused, "the store has no locks"};
-  }
-
  private:
   [[nodiscard]] std::string full(std::string_view key) const { return keys_ + std::string(key); }
   [[nodiscard]] StoreEntry shown(StoreEntry entry) const {

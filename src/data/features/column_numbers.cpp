@@ -245,9 +245,9 @@ void read_column_dates(FeatureColumn& column, DetectedNumberStyle& reading) {
   if (day_first != month_first) style.is_day_first = day_first > month_first;
   if (day_first + month_first > 0) style.is_order_known = is_clear_majority(day_first, month_first);
   if (!ambiguous.empty() && !style.is_order_known)
-    reading.warning = fmt::format("has ambiguous dates such as {}; write them as YYYY-MM-DD", quoted_name(ambiguous));
+    reading.doubt = fmt::format("has ambiguous dates such as {}; write them as YYYY-MM-DD", quoted_name(ambiguous));
   if (years.is_year_first()) {
-    reading.warning = "has dates that seem to begin with a year of two digits; write them as YYYY-MM-DD";
+    reading.doubt = "has dates that seem to begin with a year of two digits; write them as YYYY-MM-DD";
     return;
   }
   for (std::size_t k = 0; k < dates.size(); ++k) {
@@ -300,15 +300,15 @@ struct AmountEvidence {
       is_guess = is_guess || (largest_integer >= 100 && !style.has_grouping_point);
     }
     if (is_guess && !ambiguous.empty())
-      reading.warning =
+      reading.doubt =
           fmt::format("has ambiguous numbers such as {}; write them like 1299 or 1.2990", quoted_name(ambiguous));
     for (const std::string& unit : std::views::keys(units)) {
       if (is_currency(unit) && is_currency(style.unit) && !may_be_same_currency(unit, style.unit)) {
-        reading.warning = fmt::format("has amounts in {} and in {}; convert them to one currency",
-                                      quoted_name(style.unit), quoted_name(unit));
+        reading.doubt = fmt::format("has amounts in {} and in {}; convert them to one currency",
+                                    quoted_name(style.unit), quoted_name(unit));
       } else if (without_unit > 0 && unit_factor(unit, style.unit).value_or(1.0) != 1.0) {
-        reading.warning = fmt::format("has amounts in {}, in {} and without a unit; give each its unit",
-                                      quoted_name(style.unit), quoted_name(unit));
+        reading.doubt = fmt::format("has amounts in {}, in {} and without a unit; give each its unit",
+                                    quoted_name(style.unit), quoted_name(unit));
       }
     }
   }

@@ -20,7 +20,7 @@ struct NumberStyle {
 
 struct DetectedNumberStyle {
   NumberStyle style;
-  std::string warning{};  ///< A warning about what had to be guessed, or empty. It continues the phrase "the column X".
+  std::string doubt{};  ///< Why the numbers must not be used, or empty. It continues the phrase "the column X".
 };
 
 /// Parses the texts of `column` into `column.numbers`, and returns the format that was used. `trained` is the format

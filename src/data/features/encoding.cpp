@@ -481,7 +481,7 @@ void match_columns(FeatureTable& table, const FeatureEncoding& encoding, const L
     if (wanted.role != FeatureRole::kNumber || wanted.tokens.size() > 0 || wanted.style.has_dates)
       column->convert_to_text();
     if (wanted.role != FeatureRole::kNumber) continue;
-    const std::string doubt = read_column_numbers(*column, &wanted.style, encoding.is_first_version).warning;
+    const std::string doubt = read_column_numbers(*column, &wanted.style, encoding.is_first_version).doubt;
     if (!doubt.empty())
       throw Error(ErrorCode::kBadInput, fmt::format("the column {} {}", quoted_name(wanted.name), doubt), table.source);
   }

@@ -94,7 +94,7 @@ std::optional<double> parse_plain_number(std::string_view text) {
 std::optional<double> parse_styled_number(std::string_view text, const NumberStyle& style) {
   FeatureColumn column;
   column.add(0, text);
-  return read_column_numbers(column, &style).warning.empty() ? column.numbers.front() : std::nullopt;
+  return read_column_numbers(column, &style).doubt.empty() ? column.numbers.front() : std::nullopt;
 }
 
 /// Turns a number that has passed through single precision, such as 2.0999999046325684, back into 2.1.

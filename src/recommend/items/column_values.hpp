@@ -38,8 +38,8 @@ class ColumnValues {
 
   // The next two functions throw Error{kBadInput} for a bound that cannot be compared with the column.
 
-  /// Adds a warning for each wanted value that no item has, and for ambiguous numbers. Skips duplicates, and stops at
-  /// ten warnings. Also throws if no item has an excluded value, but one has nearly the same.
+  /// Adds a warning for each wanted value that no item has. Skips duplicates, and stops at ten warnings.
+  /// Also throws if no item has an excluded value, but one has nearly the same.
   void check(const ItemCondition& condition, std::vector<std::string>& warnings) const;
   /// Clears `passes` for the rows that do not satisfy the condition.
   void keep_passing(const ItemCondition& condition, std::vector<bool>& passes) const;

@@ -17,7 +17,7 @@ namespace {
 std::vector<std::optional<double>> numbers_in_column(const std::vector<std::string>& cells, bool is_doubtful = false) {
   FeatureColumn column{"x"};
   for (const std::string& cell : cells) column.add(0, cell);
-  EXPECT_EQ(read_column_numbers(column, nullptr).warning.empty(), !is_doubtful) << cells.front();
+  EXPECT_EQ(read_column_numbers(column, nullptr).doubt.empty(), !is_doubtful) << cells.front();
   std::vector<std::optional<double>> numbers(cells.size());
   for (std::size_t k = 0; k < cells.size(); ++k) numbers[k] = column.numbers[column.cells[k]];
   return numbers;
