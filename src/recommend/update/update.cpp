@@ -241,13 +241,10 @@ std::vector<EntryIndex> item_offsets_of(const CompressedRows& by_user) {
 }
 
 /// Marks the ids that have interactions as used. An id that was used without any, as by its features, stays so.
-void mark_used(Side side, const Model& old, const RowLengths& earlier, const RowLengths& lengths, Model& model) {
-  const IdMap& before = side == Side::kUsers ? old.user_ids : old.item_ids;
-  IdMap& ids = side == Side::kUsers ? model.user_ids : model.item_ids;
+void mark_used(IdMap& ids, const IdMap& before, const RowLengths& earlier, const RowLengths& lengths) {
   std::vector<EntryIndex> offsets(ids.size() + std::size_t{1});
   for (RowIndex row = 0; row < ids.size(); ++row) {
-    const bool stays =
-        row < before.size() && before.is_used(row) && (earlier.count(row) == 0 || old.features_of(side).map);
+    const bool stays = row < before.size() && before.is_used(row) && earlier.count(row) == 0;
     const bool is_used = lengths.count(row) > 0 || stays;
     offsets[row + 1] = offsets[row] + (is_used ? 1 : 0);
   }
@@ -428,8 +425,8 @@ Model learn_interactions(const Model& old, const UpdateData& data, ThreadPool& p
   }
   const std::vector<EntryIndex> item_offsets = item_offsets_of(by_user);
   const CompressedRows item_lengths{by_user.column_count, by_user.rows, item_offsets, {}, {}};
-  mark_used(Side::kUsers, old, before, by_user, model);
-  mark_used(Side::kItems, old, {before.column_count, item_offsets_of(before)}, item_lengths, model);
+  mark_used(model.user_ids, old.user_ids, before, by_user);
+  mark_used(model.item_ids, old.item_ids, {before.column_count, item_offsets_of(before)}, item_lengths);
   if (by_user.entries() == 0) throw Error(ErrorCode::kBadInput, "no interaction would remain", data.name);
   std::shared_ptr<Backend> backend = make_cpu_backend(pool);
   const auto backend_for = [&](const MemoryShape& shape, double work) -> Backend& {

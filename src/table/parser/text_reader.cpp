@@ -351,8 +351,8 @@ std::string TextPass::describe_bad_dates() const {
     sentence = fmt::format("{}: {}; skipped {} with such a date", location_of(problem), problem.message, share);
     if (are_few_bad_dates(facts_.bad_dates, size())) return;
     problem.message +=
-        fmt::format(R"(; {} have such a date; correct them, skip up to a tenth with data.missing = "skip" )"
-                    R"((--missing skip), or ignore the times with data.columns.time = "none" (--columns time=none))",
+        fmt::format(R"(; {} have such a date; correct them, or ignore all times with data.columns.time = "none" )"
+                    R"((--columns time=none), or skip up to a tenth with data.missing = "skip" or --missing skip)",
                     share);
     reject(problem);
   });

@@ -162,7 +162,8 @@ class PreparedDataTest(TrainingJobsTest):
         self.assertIn("user = user", self.run_on("p", "--test test.csv"))
 
     def test_optional_settings_yield_to_the_memory_limit(self):
-        (self.scratch / "log.csv").write_text(log(3000, 1) + log(3000, 1).partition("\n")[2] * 500)
+        positive = log(3000, 1).replace(",0,", ",1,")  # No run may count a zero, whatever the limit.
+        (self.scratch / "log.csv").write_text(positive + positive.partition("\n")[2] * 500)
         limited = f"{IMPLICIT} --set compute.memory_limit_bytes={96 << 20}"
         self.prepare("--split 0.1")
         self.assertIn("for data.duplicates, so it is used as it was prepared", self.run_on("p", limited))

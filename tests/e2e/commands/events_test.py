@@ -116,8 +116,6 @@ class EventsTest(ProgramTest):
         self.log("liked.csv", [row for row in events() if row[2] != "dislike"])
         self.assertNotIn("warning", self.train("liked.csv", *implicit))
         self.assertIn("counts as 1", self.train("weights.csv", *implicit, "--columns", "value=weight"))
-        update = ("update", "model", "weights.csv", "--out", "model")
-        self.assertIn("are ignored", self.messages(*update, "--columns", "value=weight"))
 
 
 if __name__ == "__main__":

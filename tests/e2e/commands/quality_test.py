@@ -157,7 +157,8 @@ class QualityTest(ProgramTest):
         self.train(*half_life, *settings(data={"train": "kept"}))
         self.assertEqual(self.digests("model"), weighed)
         self.run_well("prepare", "clicks.csv", "--implicit", "--out", "bare")
-        self.assertIn("--keep-times", self.refused("train", "run.toml", *half_life, *settings(data={"train": "bare"})))
+        self.train(*half_life, *settings(data={"train": "bare"}))
+        self.assertEqual(self.digests("model"), weighed)
 
     def test_baselines_stand_beside_the_model(self):
         split = settings(data={"split": '{test = 0.2, by = "user"}'})

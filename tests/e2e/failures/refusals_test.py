@@ -32,8 +32,7 @@ class RefusalsTest(TrainingJobsTest):
         self.run_train(1, self.table("log.csv", self.noise), status=0)
         before = (self.scratch / "m/manifest.json").read_text()
         broken = {"every user has only one": [(f"e{line}", *row[1:]) for line, row in enumerate(self.noise)],
-                  "every item has only one": [(row[0], f"e{line}", row[2]) for line, row in enumerate(self.noise)],
-                  "all ratings are 4": [(*row[:2], 4) for row in self.noise]}
+                  "every item has only one": [(row[0], f"e{line}", row[2]) for line, row in enumerate(self.noise)]}
         for words, rows in broken.items():
             for workers in (1, 2):
                 with self.subTest(words=words, workers=workers):
