@@ -168,7 +168,7 @@ class PreparedDataTest(TrainingJobsTest):
         self.prepare("--split 0.1")
         self.assertIn("for data.duplicates, so it is used as it was prepared", self.run_on("p", limited))
         self.prepare(f"{IMPLICIT} --split 0.1 --split-by last")
-        self.assertIn("model.trend", self.run_on("p", f"{limited} --auto"))
+        self.assertIn("the latest training interaction is from", self.run_on("p", f"{limited} --auto"))
         self.prepare(f"{IMPLICIT} --split 0.1 --split-by last --keep-times")
         self.assertIn("for model.repeats, so it is used as it was prepared", self.run_on("p", f"{limited} --repeats"))
 
