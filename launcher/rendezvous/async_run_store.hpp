@@ -72,7 +72,7 @@ class AsyncRunStore {
   void push_event(RunEvent event);
   void enqueue(std::deque<Task>& tasks, Task task);
   void run_tasks(std::deque<Task>& tasks, const std::stop_token& stop);
-  [[nodiscard]] bool should_retry(const Result<void>& outcome, const std::stop_token& stop);
+  [[nodiscard]] static bool should_retry(const Result<void>& outcome, const std::stop_token& stop);
   [[nodiscard]] Result<void> check_same_job();
   [[nodiscard]] Result<Store::Listing> list_run();
   void keep_watching(bool is_heartbeats, const std::stop_token& stop);

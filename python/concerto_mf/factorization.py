@@ -18,7 +18,7 @@ from ._inputs.features import feature_files
 from ._inputs.interactions import detect_columns, value_kind
 from ._inputs.paths import may_exist
 from ._inputs.tables import is_text_file, resolve_input
-from ._messages import ConcertoWarning, warn
+from ._messages import ConcertoWarning
 from ._metrics import Metrics
 from ._progress import progress_bar
 from ._queries import ModelQueries

@@ -105,9 +105,6 @@ def test_hints_and_warnings():
     frame = weights(log()).query("weight > 0")
     with pytest.raises(ValueError, match="would count in favor"):
         Factorization("implicit", **SMALL).fit(log())
-    with pytest.warns(ConcertoWarning, match="values in y are ignored"):
-        Factorization("implicit", **SMALL).fit(frame[["user", "item"]], frame["weight"])
-    for column in ("weight", 3):
-        with pytest.warns(ConcertoWarning, match="are ignored") as caught:
-            Factorization("implicit", columns={"value": column}, **SMALL).fit(frame)
-        assert len(caught) == 1
+    plain = Factorization("implicit", **SMALL).fit(frame[["user", "item"]])
+    weighed = Factorization("implicit", **SMALL).fit(frame[["user", "item"]], frame["weight"])
+    assert (plain.item_factors_ == weighed.item_factors_).all()

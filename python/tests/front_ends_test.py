@@ -63,7 +63,7 @@ MODELS = {
     "confidences": ({**IMPLICIT, "model.alpha": 2}, [], []),
     "softmax": ({**IMPLICIT, "model.loss": "softmax", "model.values": "weight"}, [], []),
     "refit": ({**IMPLICIT, "data.validation": 0.2, "solver.stop_after": 2, "solver.refit": True, "solver.slice": 2},
-              [("u5", "i59", 0, 0)], ["value of 0 or less", "solver.slice has no effect"]),
+              [("u5", "i59", 0, 0)], ["solver.slice has no effect"]),
     "one future date": ({**IMPLICIT, "model.half_life": "30 days"}, [("u5", "i59", 5, 3 * 10**8)], ["timestamp 2033"]),
 }
 

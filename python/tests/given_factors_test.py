@@ -110,7 +110,8 @@ def test_dicts_and_columns_give_each_id_its_row():
     model = Factorization.from_factors(pd.Series(list(USERS)), ITEMS[:2], user_ids={"c": 2, "a": 0, "b": 1},
                                        item_ids=[2**60, 1.0])
     assert model.predict([("c", 2**60), ("a", 1)]) == pytest.approx([USERS[2] @ ITEMS[0], USERS[0] @ ITEMS[1]])
-    assert list(Factorization.from_factors(pd.DataFrame(USERS, index=list("abc")), ITEMS).user_ids_) == list("abc")
+    indexed = Factorization.from_factors(pd.DataFrame(USERS, index=list("abc")), ITEMS)
+    assert indexed.predict([("c", 0)]) == pytest.approx([USERS[2] @ ITEMS[0]])
 
 
 @pytest.mark.parametrize("arguments, message", [

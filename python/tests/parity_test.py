@@ -114,12 +114,19 @@ def test_a_setting_without_effect_is_named_at_the_callers_line(key, value):
 
 
 @pytest.mark.parametrize("mark", [0, -1])
-def test_a_mark_for_not_rated_is_pointed_out(mark):
+def test_a_mark_for_not_rated_is_dropped(mark):
     data = tastes()
-    Factorization(rank=2).fit(data.assign(rating=data.rating - 1))
-    data.loc[::4, "rating"] = mark
-    with pytest.warns(ConcertoWarning, match=f'are {mark}, which may mean "not rated"'):
-        Factorization(rank=2).fit(data)
+    data.loc[::2, "rating"] = mark
+    rated = Factorization(rank=2).fit(data[data.rating > 0])
+    assert (Factorization(rank=2).fit(data).item_factors_ == rated.item_factors_).all()
+
+
+def test_flags_and_constants_train_for_lists():
+    data = tastes()
+    pairs = data[["user", "item"]]
+    expected = Factorization(rank=2).fit(pairs).item_factors_
+    for values in data.rating * 0 + 1, data.rating > -9:
+        assert (Factorization(rank=2).fit(pairs, values).item_factors_ == expected).all()
 
 
 def test_rare_items_in_most_lists_are_pointed_out():
@@ -230,7 +237,7 @@ def test_unreadable_times_and_missing_values_matter_only_if_they_are_used():
     data = tastes().assign(timestamp="soon")
     clicks().fit(data.assign(rating=data.rating.where(data.user > 1).astype("Int64")))
     Factorization(rank=2).fit(data)
-    with pytest.warns(ConcertoWarning, match="ignoring timestamps"):
-        Factorization(rank=2).fit(pd.concat([data, data[:1]]))
+    with pytest.raises(ValueError, match="is not a timestamp"):
+        Factorization(rank=2).fit(pd.concat([data, data[:1]]).assign(timestamp="2025-02-30"))
     with pytest.raises(ValueError, match='position 0: column "timestamp": "soon" is not a timestamp'):
         clicks(model__half_life="30 days").fit(data)

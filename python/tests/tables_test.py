@@ -33,11 +33,10 @@ def test_padded_ids_keep_their_spelling_and_match_files(tmp_path, workers):
     assert "data.item_features" not in model.settings_
 
 
-def test_ids_that_lost_their_zeros_cause_a_warning():
-    with pytest.warns(UserWarning, match="leading zeros"):
-        fitted([("001", "07"), ("002", "07"), ("002", "08")]).partial_fit([(1, 8)])
-    with pytest.warns(UserWarning, match='"1" may be "001"'):
-        fitted([("001", "tea"), ("002", "tea"), ("002", "jam")]).partial_fit([(1, "jam")])
+def test_ids_that_lost_their_zeros_are_refused():
+    model = fitted([("001", "tea"), ("002", "tea"), ("002", "jam"), ("003", "jam")])
+    with pytest.raises(ValueError, match='such as "1" from "001"'):
+        model.partial_fit([(1, "jam"), (2, "jam"), (3, "tea")])
 
 
 def test_ids_of_bytes_cause_a_warning():
@@ -237,7 +236,7 @@ def test_long_lists_in_strings_are_split_if_they_do_not_repeat():
 def test_a_catalog_has_its_own_encoding(tmp_path):
     model = fitted([(user, item) for user in range(9) for item in range(user % 3, 20, 3)])
     (tmp_path / "items.csv").write_text("item,title\n1,Am\xe9lie\n2,Up\n", encoding="latin-1")
-    with pytest.raises(ValueError, match="items.csv:2.*not valid UTF-8"):
+    with pytest.raises(ValueError, match=r"items\.csv:2.*not valid UTF-8"):
         model.set_catalog(tmp_path / "items.csv")
     model.set_catalog(tmp_path / "items.csv", encoding="latin1")
     assert model.titles([1]) == ["Am\xe9lie"]

@@ -81,9 +81,8 @@ def test_the_rules_of_training_apply():
     assert np.array_equal(model.partial_fit([(1, 2, 1.0)]).user_factors_, factors)
     with pytest.warns(ConcertoWarning, match="capped"):
         assert model.partial_fit([(1, 2, 1e9)]).predict([(1, 2)])[0] < data["rating"].max()
-    with pytest.warns(ConcertoWarning, match="history is ignored"):
-        model.partial_fit([(1, 2, 3.0)], history=data[:10])
-    with pytest.raises(ValueError, match="already has"):
+    model.partial_fit([(1, 2, 3.0)], history=data[:10])  # The model stores its interactions.
+    with pytest.raises(ValueError, match="occurs more than once"):
         Factorization(rank=4, settings={"data.duplicates": "error"}).fit(data).partial_fit(data[:1])
     assert 2**63 + 5 in model.partial_fit((np.array([2**63 + 5], np.uint64), [2], [3.0])).user_ids_.tolist()
 

@@ -189,7 +189,6 @@ Ratings Recommender::read(const std::filesystem::path& file, const DataConfig& l
   } else {
     ratings.entries_->read_file(file, rules.layouts.options_for(rules.reading, file), !only_pairs, pool);
   }
-
   if (read.read_as.is_frame) {
     data::merge_spellings(read.users, model().user_ids);
     data::merge_spellings(read.items, model().item_ids);

@@ -18,6 +18,7 @@
 #include "data/spellings.hpp"
 #include "load/fitted_settings.hpp"
 #include "load/training_data.hpp"
+#include "load/value_meaning.hpp"
 #include "run/feature_fitting.hpp"
 #include "run/run.hpp"
 #include "run/setting_search.hpp"
@@ -138,7 +139,8 @@ LoadedData load_in_memory_data(RawRatings entries, const RatingsOrigin& origin, 
   LoadedData loaded = loader.load(std::move(entries));
   const bool keeps_newest =
       loaded.merging.duplicates == Duplicates::kLast && data.duplicates != "last_line" && rules.use_values;
-  if (origin.time_error && keeps_newest && found_duplicate_pairs(loaded.counts)) throw Error(*origin.time_error);
+  if (origin.time_error && keeps_newest && found_duplicate_pairs(loaded.counts) && !has_words_as_times(loaded.read_as))
+    throw Error(*origin.time_error);
   return loaded;
 }
 

@@ -239,7 +239,6 @@ void declare_update(CLI::App& command, UpdateArguments& arguments) {
   command.add_option("--tag", arguments.tag, "Write the result as a version with this name")->type_name("NAME");
   add_file_option(command, "--history", arguments.history,
                   "All earlier interactions. Required if the model does not store them");
-
   command
       .add_option("--event-store", arguments.event_store,
                   "Learn the new events of this store, and remove its erased users")

@@ -2,6 +2,7 @@
 // described in prepared/README.md.
 #include "data/dataset.hpp"
 
+#include <algorithm>
 #include <mutex>
 #include <optional>
 

@@ -181,7 +181,7 @@ struct Splits {
 
 /// The description of a data set: how lines become matrices, and what is kept beside them. The same lines and the same
 /// description give the same data set, whoever builds it.
-struct DataSpec {
+struct DataSpec {  // NOLINT(clang-analyzer-optin.performance.Padding): the fields are grouped by meaning
   // What the values mean
   bool is_implicit = false;  ///< Whether values are counts or weights, which may vary far more than ratings.
   bool use_values = true;    ///< If false, every interaction has the value 1, and no values are stored.

@@ -13,6 +13,7 @@
 #include "data/build/builder.hpp"
 #include "data/build/split.hpp"
 #include "load/prepared_source.hpp"
+#include "load/value_meaning.hpp"
 #include "machine/memory.hpp"
 #include "table/text/ids.hpp"
 
@@ -144,9 +145,7 @@ void read_and_build(const ReadLines& read, const BuildLines& build, const FileRu
     building.caps_late_times = building.is_implicit;
   }
   const ColumnNames& columns = lines->metadata.read_as.columns;
-  // A column such as "time" may hold words like "weekend", which put no pair's lines in order.
-  const bool has_words = !has_times && rules.stores_times &&
-                         lines->metadata.read_as.first.time.find_first_of("0123456789") == std::string::npos;
+  const bool has_words = !has_times && rules.stores_times && has_words_as_times(lines->metadata.read_as);
   const bool is_dated = !columns.time.empty() && !has_words && !(columns.value.empty() && columns.event.empty());
   if (is_dated && !needs_all_times && building.keeps_newest()) {
     // Most rating files have no duplicate pairs, so first try to build without timestamps. With value filters or

@@ -373,7 +373,6 @@ class Building {
     loaded_.merging = {how_.building.duplicates, loaded_.counts.merged_duplicates, data_.events};
     if (to_ == nullptr && !test_.empty())
       loaded_.test = read_held_out_file(loader_, test_, loaded_, loaded_.test_facts, loaded_.test_visits);
-
     return std::move(loaded_);
   }
 
@@ -522,7 +521,6 @@ class Building {
       to = *to_;
       to->complete = [this](const prepared::BuildResults& results, prepared::Writer& writer) {
         static_cast<prepared::BuildResults&>(loaded_) = results;
-
         complete_directory(loaded_, writer);
       };
     }

@@ -65,6 +65,10 @@ bool may_hold_amounts(const ReadAs& read_as) {
   return !read_as.columns.value.empty() && !data::is_name_of_ratings(read_as.columns.value);
 }
 
+bool has_words_as_times(const ReadAs& read_as) {
+  return !read_as.first.time.empty() && read_as.first.time.find_first_of("0123456789") == std::string::npos;
+}
+
 ValueLevels count_levels(const builder::Column<float>& values, const data::Team& team) {
   constexpr unsigned kCutBits = 16;
   std::vector<std::uint64_t> counts(std::size_t{1} << (32 - kCutBits));

@@ -32,6 +32,9 @@ namespace concerto {
 /// Returns whether the values may be amounts, of which a return can cancel a part. Ratings are not.
 [[nodiscard]] bool may_hold_amounts(const ReadAs& read_as);
 
+/// Returns whether a time column that cannot be read begins with a word such as "weekend". It then orders no lines.
+[[nodiscard]] bool has_words_as_times(const ReadAs& read_as);
+
 /// Distinct values in ascending order, with their counts.
 using ValueLevels = std::vector<std::pair<float, EntryIndex>>;
 

@@ -89,7 +89,6 @@ FoldedUsers users_with(IdMap ids, const RawRatings& raw, const DataSpec& rules, 
   const std::optional<data::RepeatCountRule> days = day_counting_of(model);
   if (recency > 0.0 || days) dated = data::dated_pairs(raw, users.ids, model.item_ids, rules, data::kUndated, pool);
   HeldOut entries = build(users.ids);
-
   users.seen = std::move(entries.known);
   users.item_ids = entries.item_ids;
   if (rules.keeps_repeats && !rules.hides_rejected())
@@ -205,7 +204,6 @@ FileRules file_rules(const Model& model, const DataConfig& layout, const std::ve
   rules.reading.events = EventWeights(given.events);
   rules.layouts = FileLayouts(given, model, files);
   rules.reading.may_lack_values = model.values_ignored && !rules.building.filters_values();
-
   if (model.user_ids.kind() == IdKind::kIndex) rules.first_user = model.user_ids.base();
   return rules;
 }

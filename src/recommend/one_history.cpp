@@ -138,7 +138,6 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
   row.offsets = {0, items.size()};
   if (rules.keeps_repeats && !rules.hides_rejected())
     std::erase_if(user.items, [&items](RowIndex item) { return std::ranges::binary_search(items, item); });
-
   if (const double recency = adjustments_of(catalog.model()).recency; recency > 0.0 && !seconds.empty()) {
     std::vector<double> latest(items.size(), data::kUndated);
     for (const auto& [item, time] : dated) data::update_latest_time(row.view(), 0, item, time, latest);

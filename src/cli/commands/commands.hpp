@@ -211,7 +211,6 @@ struct UpdateArguments {
   std::string model;
   std::string data;
   std::string history;  ///< empty: the interactions that the model stores
-
   std::string out;
   std::string tag;
   DataConfig files = as_in_training();

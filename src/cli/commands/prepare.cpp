@@ -68,7 +68,6 @@ void run_prepare(const PrepareArguments& arguments, Console& console) {
   rules.names_objective = !config.data.events.empty() ||
                           std::ranges::count(arguments.settings.flags, "model.objective", &config::KeyFlag::key) > 0;
   rules.keep_times = arguments.keep_times;
-
   const MemoryBudget budget{config.compute.memory_limit_bytes, "--memory-limit"};
   const Preparation task{{config.data, rules, budget, &pool, console.log, signals.token()}, arguments.out, key};
   DataRecord record = rules.is_implicit && values.empty() ? prepare_with_counts(task) : prepare(task);

@@ -84,7 +84,7 @@ class StoreService {
   [[nodiscard]] Reply reply(const Caller& caller, KeepAlive& keep_alive);
   [[nodiscard]] Reply reply(const Caller& caller, Revoke& revoke);
   [[nodiscard]] Reply reply(const Caller& caller, Poll& poll);
-  [[nodiscard]] Reply reply(const Caller& caller, Reserved& reserved);
+  [[nodiscard]] static Reply reply(const Caller& caller, Reserved& reserved);
   [[nodiscard]] Reply reply(const Caller& caller, Cancel& cancel);
   [[nodiscard]] Reply reply(const Caller& caller, ListMore& more);
 

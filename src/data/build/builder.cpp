@@ -453,7 +453,6 @@ void add_file(RowSet& set, Lines& file, const FoundIds& users, const FoundIds& i
   set.rule.use_values = set.rule.use_values || selected.reference_time;
   set.result.user_ids = users.match;
   set.result.item_ids = items.match;
-
   if (space.team().index() == 0) set.result.merged = selected.counts.merged_duplicates;
   const FileRows rows{&file, &users.lookup, &items.lookup};
   set.add_unknown(set.add(std::move(selected.kept), rows, space), rows, options.names_unknown, files, space);
@@ -760,7 +759,6 @@ class Assembly {
       facts.entries = facts.known + set.unknown;
       facts.user_ids = held_out.user_ids;
       facts.item_ids = held_out.item_ids;
-
       (set.key != nullptr ? counts.held_out_merged : facts.merged) += team_.sum(held_out.merged);
       const EntryIndex dropped = team_.sum(set.dropped);
       counts.held_out_known += dropped;

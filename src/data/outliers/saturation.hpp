@@ -84,7 +84,6 @@ class PairWeightCapping {
   float smallest_line_ = std::numeric_limits<float>::max();
   float largest_line_ = 0.0F;
   CompressedRows earlier_;
-
   Histogram largest_sums_;
   Histogram totals_;
   float limit_ = std::numeric_limits<float>::max();

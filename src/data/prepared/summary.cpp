@@ -72,7 +72,6 @@ void TrainingSummary::set_latest_time(std::span<const std::int64_t> sample) try 
 void count_held_out(const CompressedRows& part, const CompressedRows* train, PreparedTestFacts& facts) {
   for (RowIndex row = 0; row < part.rows; ++row) {
     facts.known += part.count(row);
-
     if (train == nullptr) continue;
     for (const RowIndex item : part.row_columns(row))
       facts.trained += std::ranges::binary_search(train->row_columns(row), item) ? 1 : 0;

@@ -22,7 +22,6 @@ struct PreparedTestFacts {
   EntryIndex trained = 0;
   IdMatch user_ids;  ///< `user_ids` and `item_ids` have the same meaning as in `HeldOut`.
   IdMatch item_ids;
-
   EntryIndex merged = 0;  ///< The number of duplicates that were merged in a separate test file.
 };
 

@@ -71,7 +71,6 @@ void merge_recent(const Catalog& catalog, std::vector<RecentEntry> entries, Blen
     const auto [at, is_new] = merged.try_emplace(item, weight, place);
     if (!is_new && rules.use_values && rules.duplicates == Duplicates::kSum) at->second.first += weight;
   }
-
   user.row = {1, catalog.ids(Side::kItems).size(), {0, merged.size()}, {}, {}};
   std::vector<double> places;
   for (const auto& [item, entry] : merged) {
@@ -79,7 +78,6 @@ void merge_recent(const Catalog& catalog, std::vector<RecentEntry> entries, Blen
     user.row.values.push_back(entry.first);
     places.push_back(entry.second);
   }
-
   const double recency = adjustments_of(catalog.model()).recency;
   if (is_implicit) data::weigh_by_recency(user.row, places, recency > 0.0 ? recency : 1.0);
 }

@@ -385,7 +385,9 @@ Model learn_interactions(const Model& old, const UpdateData& data, ThreadPool& p
   rules.has_amounts = may_hold_amounts(data.added.read_as);
   KnownPairs known = stored_pairs(old, rules);
   std::tie(rules.min_value, rules.max_value) = std::tie(model.config->data.min_value, model.config->data.max_value);
-  const bool uses_history = data.history != nullptr && (!old.seen || known.merged_until || lacks_lines(known, rules));
+  const bool uses_history =
+      data.history != nullptr &&
+      (!old.seen || (!data.history->times.empty() && (known.merged_until || lacks_lines(known, rules))));
   if (data.history != nullptr && !uses_history)
     log.info("the history is not needed, because the model stores its interactions");
 

@@ -88,7 +88,6 @@ void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& 
       (task.other_lists != nullptr || task.metrics.front().keeps_users))
     throw Error(ErrorCode::kBadInput, "other lists and values for each user need a metric such as recall@20",
                 "metrics");
-
   const bool has_ids = test.user_ids.ids > 0;  // A prepared directory stores row numbers instead of ids.
   if (has_ids) log_known_fraction(task.test_name, test, "the model", log);
   if (has_rating_metric(task.metrics) && !model.objective.is_implicit()) {

@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <cmath>
 #include <exception>
-#include <iterator>
 #include <set>
 
 #include "table/parser/entry_sink.hpp"
@@ -38,8 +37,12 @@ class ValueScan final : public EntrySink {
 }  // namespace
 
 void ValueVariety::add(std::span<const float> values) {
-  std::copy_n(values.begin(), std::min(values.size(), kFirstValues - first_.size()), std::back_inserter(first_));
   for (const float value : values) {
+    if (std::isnan(value)) {
+      has_unreadable_ = true;
+      continue;
+    }
+    if (first_.size() < kFirstValues) first_.push_back(value);
     lowest_ = std::min(lowest_, value);
     highest_ = std::max(highest_, value);
     are_flags_ = are_flags_ && (value == 0.0F || value == 1.0F);
@@ -47,18 +50,23 @@ void ValueVariety::add(std::span<const float> values) {
 }
 
 bool ValueVariety::look_like_counts() const {
-  constexpr std::size_t kMoreThanAScale = 100;
+  constexpr std::size_t kLongestScale = 10;
   constexpr float kLongTail = 4.0F;  // The least ratio of the 95th percentile to the median.
   std::vector<float> sorted = first_;
   std::ranges::sort(sorted);
-  return std::set(sorted.begin(), sorted.end()).size() > kMoreThanAScale &&
-         std::ranges::all_of(sorted, [](float value) { return value >= 1.0F && value == std::floor(value); }) &&
-         sorted[sorted.size() * 95 / 100] > kLongTail * sorted[sorted.size() / 2];
+  const std::size_t distinct = std::set(sorted.begin(), sorted.end()).size();
+  if (distinct <= kLongestScale || sorted.front() < 1.0F ||
+      !std::ranges::all_of(sorted, [](float value) { return value == std::floor(value); }))
+    return false;
+  const float median = sorted[sorted.size() / 2];
+  return sorted[sorted.size() / 3] == 1.0F ||
+         (distinct > kLongestScale * kLongestScale && sorted[sorted.size() * 95 / 100] > kLongTail * median);
 }
 
 ValueVariety scan_values(const std::filesystem::path& path, ReadOptions options, unsigned threads) {
   options.chunk_bytes = std::size_t{1} << 16U;
   options.may_lack_values = true;
+  options.missing_value = std::numeric_limits<float>::quiet_NaN();
   ThreadPool pool(threads);
   ValueVariety variety;
   ValueScan scan(variety);
