@@ -8,7 +8,7 @@ import pandas as pd
 import polars as pl
 import pyarrow as pa
 import pytest
-from concerto_mf import ConcertoWarning, Factorization
+from concerto_mf import Factorization
 from sklearn.base import clone
 
 pytestmark = pytest.mark.filterwarnings("error::concerto_mf.ConcertoWarning", "ignore:.*also in the training set",
