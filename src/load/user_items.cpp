@@ -24,7 +24,11 @@ std::vector<std::string> other_ids(const builder::Lines& file, Side side, const 
   std::vector<std::string> ids;
   std::vector<RowIndex> rows;
   file.labels(side).for_each([&](std::uint32_t position, std::string_view id) {
-    lookup.row(position) == kNoRow ? ids.push_back(std::string(id)) : rows.push_back(lookup.row(position));
+    if (const RowIndex row = lookup.row(position); row == kNoRow) {
+      ids.emplace_back(id);
+    } else {
+      rows.push_back(row);
+    }
   });
   for (const std::uint32_t id : file.column(side).is_label ? std::vector<std::uint32_t>() : lookup.ranks.ids())
     lookup.row(id) == kNoRow ? ids.push_back(file.id_text(side, id)) : rows.push_back(lookup.row(id));

@@ -10,6 +10,7 @@
 
 #include "config/parsing/value_kind.hpp"
 #include "data/build/columns.hpp"
+#include "data/dataset.hpp"
 #include "table/parser/value_scan.hpp"
 
 namespace concerto {

@@ -312,6 +312,7 @@ class LineMerger {
     BuiltPairs built{std::move(grouped.matrix), {}, {}};
     std::ranges::transform(grouped.times.times, std::back_inserter(built.seconds), to_seconds);
     std::vector<data::EarlierTime> earlier;
+    earlier.reserve(grouped.times.merged.size());
     for (const MergedEntry& one : grouped.times.merged) earlier.push_back({one.entry, to_seconds(one.time)});
     if (has_counts_) built.counts = days_.counts(built.rows.view(), built.seconds, earlier);
     return built;

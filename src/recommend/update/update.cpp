@@ -120,6 +120,7 @@ void require_known_spellings(const IdMap& before, const IdMap& after, Side side,
   }
   sort_distinct(rows);
   std::vector<std::string> ids;
+  ids.reserve(rows.size());
   for (const RowIndex row : rows) ids.push_back(after.text(row));
   const std::vector<NearId> near = find_near_ids(before, ids);
   if (near.size() < 3 || 10 * near.size() < ids.size()) return;

@@ -519,10 +519,10 @@ void ColumnChooser::weigh_other_user_columns() {
   if (table_.lines.size() < kMinReliableLines || count_cells(table_, chosen).distinct >= kEnoughRepeats ||
       is_grouped_by(table_, chosen))
     return;
-  const unsigned rival = best_column([&](unsigned column) {
+  const unsigned rival = best_column([&](unsigned other) {
     const bool has_more =
-        count_cells(table_, column).distinct >= kEnoughRepeats && !is_determined_by(table_, chosen, column);
-    return has_more ? clear_score(column) : 0;
+        count_cells(table_, other).distinct >= kEnoughRepeats && !is_determined_by(table_, chosen, other);
+    return has_more ? clear_score(other) : 0;
   });
   if (rival == kNoColumn) return;
   places_.user = rival;
@@ -687,7 +687,7 @@ ColumnAssignment ColumnChooser::choose() && {
     places_.value = kNoColumn;
   if (!has_no_value && places_.value == kNoColumn && settings_ == ColumnNames{}) choose_value_column();
   if (table_.has_given_values) places_.value = reserved_column_;
-  return std::move(places_);
+  return places_;
 }
 
 // Columns of lists, which are split only if they hold the users or the items.

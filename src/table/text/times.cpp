@@ -113,7 +113,7 @@ std::optional<std::int64_t> read_time_of_day(std::string_view text) noexcept {
   if (text.empty()) return 0;
   if (!take_any(text, {" at ", " ", "T", ", "})) return std::nullopt;
   auto hour = take_digits(text, 1, 2);
-  if (hour && *hour < 24 && text.empty()) return *hour * 3600 * kTicksPerSecond;
+  if (hour && *hour < 24 && text.empty()) return *hour * (3600 * kTicksPerSecond);
   if (!hour || *hour > 24 || !take_one(text, ':')) return std::nullopt;
   const auto minute = take_digits(text, 2, 2);
   std::optional<int> second = 0;

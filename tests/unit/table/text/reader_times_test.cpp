@@ -64,7 +64,7 @@ TEST_F(TimesReader, AnEarlierOrderYieldsToTheDatesButAGivenOneDoesNot) {
   options.dates = {.earlier_order = "day_first", .end_of_log = kApril5 + 27 * 86'400.0};
   EXPECT_THAT(read_text(table({"05/04/2025"}), options).times, ElementsAre(kApril5));
   EXPECT_THAT(read_text(table({"04/05/2025", "04/25/2025"}), options).times,
-              ElementsAre(kApril5, kApril5 + 20 * 86'400));
+              ElementsAre(kApril5, kApril5 + std::int64_t{20} * 86'400));
   options.dates.order = "month_first";
   EXPECT_THAT(read_text(table({"04/05/2025"}), options).times, ElementsAre(kApril5));
   EXPECT_THROW((void)read_text(table({"25/04/2025"}), options), Error);
