@@ -18,7 +18,7 @@ from ._inputs.features import feature_files
 from ._inputs.interactions import detect_columns, value_kind
 from ._inputs.paths import may_exist
 from ._inputs.tables import is_text_file, resolve_input
-from ._messages import ConcertoWarning
+from ._messages import ConcertoWarning, warn
 from ._metrics import Metrics
 from ._progress import progress_bar
 from ._queries import ModelQueries
@@ -564,6 +564,10 @@ class Factorization(ModelQueries, FittedModel):
         ratings = self._read(data, values, name, lambda path, _: _engine.Ratings.read(path, reading), is_training=True)
         if len(ratings) == 0:
             raise ValueError(f"{name} has no interactions")
+        is_given = values is not None or (columns or {}).get("value", "none") != "none"
+        if is_given and self._value_kind != "none" and not _engine.uses_values(reading):
+            warn('the given values have no effect beyond their sign; to use them as weights, fit with '
+                 'settings={"model.values": "weight"}')
         # Workers get the interactions without the original columns.
         if name == "X" and _training.needs_command(settings, self.workers):
             settings = self._detected_columns(data) | settings

@@ -8,7 +8,7 @@ import pandas as pd
 import polars as pl
 import pyarrow as pa
 import pytest
-from concerto_mf import Factorization
+from concerto_mf import ConcertoWarning, Factorization
 from sklearn.base import clone
 
 pytestmark = pytest.mark.filterwarnings("error::concerto_mf.ConcertoWarning", "ignore:.*also in the training set",
@@ -105,6 +105,9 @@ def test_hints_and_warnings():
     frame = weights(log()).query("weight > 0")
     with pytest.raises(ValueError, match="would count in favor"):
         Factorization("implicit", **SMALL).fit(log())
-    plain = Factorization("implicit", **SMALL).fit(frame[["user", "item"]])
-    weighed = Factorization("implicit", **SMALL).fit(frame[["user", "item"]], frame["weight"])
-    assert (plain.item_factors_ == weighed.item_factors_).all()
+    with pytest.warns(ConcertoWarning, match="no effect beyond their sign"):
+        Factorization("implicit", **SMALL).fit(frame[["user", "item"]], frame["weight"])
+    for column in ("weight", 3):
+        with pytest.warns(ConcertoWarning, match="no effect beyond their sign") as caught:
+            Factorization("implicit", columns={"value": column}, **SMALL).fit(frame)
+        assert len(caught) == 1

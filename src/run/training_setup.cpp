@@ -18,6 +18,7 @@
 #include "model/lineage.hpp"
 #include "run/evaluation/evaluation.hpp"
 #include "run/feature_fitting.hpp"
+#include "table/layout/column_names.hpp"
 #include "table/text/parse_number.hpp"
 
 namespace concerto {
@@ -90,18 +91,18 @@ void require_something_to_learn(const Config& config, const LoadedData& loaded) 
   }
 }
 
-/// Throws if a column was taken for ratings by its position alone, and its values look like timestamps or ids.
+/// Throws if values were taken for ratings without being selected, and look like timestamps or ids.
 void require_plausible_ratings(const Config& config, const LoadedData& loaded) {
-  constexpr float kLargeValue = 1e6F;
   const std::vector<float>& extremes = loaded.summary.extremes;
-  if (config.model.objective != "explicit" || std::ranges::count(config.named, "model.objective") > 0 ||
-      !config.data.columns.value.empty() || !data::is_digits(loaded.read_as.columns.value) || extremes.empty() ||
-      extremes.back() <= kLargeValue)
-    return;
+  if (config.model.objective != "explicit" || !config.data.columns.value.empty() || extremes.empty()) return;
+  const std::string& column = loaded.read_as.columns.value;
+  const bool is_guessed = data::is_digits(column) && std::ranges::count(config.named, "model.objective") == 0;
+  const bool are_times = data::is_name_of_ratings(column) && extremes.front() > 5e8F && extremes.back() < 2.5e9F;
+  if (!are_times && !(is_guessed && extremes.back() > 1e6F)) return;
   throw Error(ErrorCode::kBadInput,
-              fmt::format("the largest value is {:g}, which looks like a timestamp or an id; pass --objective explicit "
-                          "to fit such values, or --columns value=none to train for lists",
-                          extremes.back()),
+              fmt::format("the largest rating is {:g}, which looks like a timestamp or an id; to fit such values, set "
+                          R"(data.columns.value = "{}" (--columns value={}), or "none" to train for lists)",
+                          extremes.back(), column, column),
               config.data.train);
 }
 

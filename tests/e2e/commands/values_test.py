@@ -189,6 +189,8 @@ class ValuesTest(ProgramTest):
         self.refuse(self.train("times.csv", solver={"kind": "sgd"}, model={"regularization": 0.05}), "epoch",
                     "data.columns", "implicit")
         self.assertIn("to 8e+09, are fitted as ratings", self.train_well("times.csv"))
+        self.table("times.csv", [(*row[:2], 16 * 10**8 + 1000 * row[2]) for row in ratings()], "user,item,rating")
+        self.refuse(self.train("times.csv"), "looks like a timestamp", "--columns value=rating")
 
     def test_inspect_reads_repeated_pairs_alike(self):
         self.table("ratings.csv", [(1, 10, 1, 200), (1, 10, 5, 100), (2, 10, 3, 50)])
