@@ -22,6 +22,13 @@
 namespace concerto::data {
 namespace {
 
+/// Returns whether `text` has a digit and a sign as accounting programs write it: `-$1`, `1-`, `(1)` or U+2212.
+bool looks_negative(std::string_view text) {
+  return text.find_first_of("0123456789") != std::string_view::npos &&
+         (text.starts_with('-') || text.ends_with('-') || (text.starts_with('(') && text.ends_with(')')) ||
+          text.starts_with("\u2212"));
+}
+
 const char* skip_lines_hint(const TextLayout& layout) {
   return layout.read_as.is_frame ? R"(; drop such rows, or give the estimator settings={"data.missing": "skip"})"
                                  : kSkipMissingHint;
@@ -354,6 +361,9 @@ bool TextParser::take_value(unsigned field, float& value) {
   }
   const ParsedFloat parsed = parse_value(text, rules_.layout.decimal_mark);
   value = parsed.kind == NumberKind::kFinite ? parsed.value : rules_.missing_value.value_or(1.0F);
+  // A return must not count as a purchase, even if values are optional.
+  if (parsed.kind == NumberKind::kNotANumber && looks_negative(text))
+    return reject_line(field + 1, quote(text) + " is not a number; write negative values as in -1234.5");
   // If values are optional, text such as "not rated" is acceptable. But if no header was detected, such text may belong
   // to an undetected header, so it is still checked unless it is a marker for a missing value.
   if (rules_.missing_value && (rules_.layout.read_as.has_header || cell_kind(text) != CellKind::kData)) return true;

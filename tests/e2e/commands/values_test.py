@@ -192,6 +192,11 @@ class ValuesTest(ProgramTest):
         self.table("times.csv", [(*row[:2], 16 * 10**8 + 1000 * row[2]) for row in ratings()], "user,item,rating")
         self.refuse(self.train("times.csv"), "looks like a timestamp", "--columns value=rating")
 
+    def test_an_unreadable_return_is_no_purchase(self):
+        for value in ("\u22121", "(1)", "1-", "-$1"):
+            self.table("sales.csv", [*ratings(), (1, 1, value)], "user,item,quantity")
+            self.refuse(self.train("sales.csv"), "write negative values as")
+
     def test_inspect_reads_repeated_pairs_alike(self):
         self.table("ratings.csv", [(1, 10, 1, 200), (1, 10, 5, 100), (2, 10, 3, 50)])
         answer = json.loads(self.run_well("inspect", "ratings.csv", "--json"))
