@@ -48,16 +48,19 @@ ValueKind kind_of_values(const std::string& name, const data::ValueVariety& valu
 ValueKind detect_value_kind(const Config& config) {
   const std::string& path = config.data.train;
   if (Dataset::is_prepared(path)) return kind_of_prepared(config);
-  const ReadOptions options = layout_options(config.data);
+  ReadOptions options = layout_options(config.data);
   if (!builder::can_be_spilled(path, options.format)) {
     ThreadPool pool(config.compute.threads);
     data::ValueVariety variety;
     variety.add(read_ratings(path, options, pool).values);
     return kind_of_values("", variety);
   }
-  const ColumnNames columns = recognize(path, options).columns;
+  const ReadAs read_as = recognize(path, options);
+  const ColumnNames& columns = read_as.columns;
   const bool lacks_column = columns.value.empty() && !columns.user.empty();
   if (lacks_column || data::is_name_of_counts(columns.value)) return ValueKind::kNone;
+  // Unless it is selected, the scan ignores a column that the first part lacks.
+  if (read_as.is_parquet && !data::is_digits(columns.value)) options.columns.value = columns.value;
   return kind_of_values(columns.value, data::scan_values(path, options, config.compute.threads));
 }
 
