@@ -349,7 +349,7 @@ def test_shares_models_with_the_program(tmp_path):
     assert printed == list(ours.recommend(5, 3, exclude=False)[0]) == list(theirs.recommend(5, 3, exclude=False)[0])
 
 
-def test_mistakes_name_the_argument(tmp_path):
+def test_mistakes_name_the_argument(tmp_path, caplog):
     model = trained()
     for call, message in [
             (lambda: Factorization().fit([1, 2, 3]), "X must be a path, a sparse matrix"),
@@ -358,7 +358,8 @@ def test_mistakes_name_the_argument(tmp_path):
             (lambda: trained(pd.DataFrame({"user": ["a", None], "item": ["x", "y"]})), "position 1.*user is missing"),
             (lambda: Factorization().fit([("a", "x", "much")]), '"much" is not a number'),
             (lambda: trained([(1.5, 2)]), "fraction"),
-            (lambda: Factorization().fit([(1, 2, 3.0), (1, 3, np.nan)]), "position 1.*the value is missing"),
+            (lambda: Factorization().fit([(1, 2, 3.0), (1, 3, np.nan), (1, 4, 5.0)]),
+             "position 1.*the value is missing"),
             (lambda: Factorization().fit(plays(), [1.0]), "y: the length differs"),
             (lambda: Factorization("explicit").fit(plays()), 'use objective="implicit"'),
             (lambda: trained(settings={"solver": {"epochs": 3}}), "solver must be a number, a string"),
@@ -380,8 +381,9 @@ def test_mistakes_name_the_argument(tmp_path):
     hidden = ratings().rename(columns={"rating": "mark"}).assign(genre="x")[["user", "item", "genre", "mark"]]
     with pytest.raises(ValueError, match="select the rating column"):
         Factorization("explicit").fit(hidden)
-    with pytest.warns(UserWarning, match="user = b, item = a, value = c"):
+    with caplog.at_level("INFO"):
         Factorization(rank=2).fit(pd.DataFrame({"b": [1, 2], "a": [3, 4], "c": [1.5, 2.5]}))
+    assert "user = b, item = a, value = c" in caplog.text
 
 
 def test_people_it_does_not_know_are_folded_in():
