@@ -131,7 +131,7 @@ class DistributedFiles {
 
   void end_fragment(std::size_t file) {
     File& to = files_[file];
-    Fragment& fragment = to.last;
+    const Fragment fragment = std::exchange(to.last, {});  // Otherwise each file would keep a buffer of a piece.
     if (fragment.bytes.empty()) return;
     const std::uint64_t piece = fragment.offset / to.piece_bytes;
     const bool is_whole = fragment.bytes.size() == std::min(to.piece_bytes, to.size - piece * to.piece_bytes);
@@ -141,7 +141,6 @@ class DistributedFiles {
       append_fields(outgoing_[writers_[(piece + file) % writers_.size()]], file, fragment.offset, fragment.bytes);
       outgoing_bytes_ += fragment.bytes.size();
     }
-    fragment.bytes.clear();
   }
 
   static void collect_fragment(File& file, Fragment fragment) {
