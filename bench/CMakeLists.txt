@@ -41,6 +41,7 @@ target_link_libraries(bench_store PRIVATE concerto_flags concerto_comm_embedded 
 
 # Epochs on many GPUs, predicted.
 add_executable(bench_cluster_model comm/cluster_model.cpp comm/epoch_cost.cpp)
+target_include_directories(bench_cluster_model PRIVATE ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(bench_cluster_model PRIVATE concerto_flags concerto_cluster_train concerto_data
   concerto_base fmt::fmt)
 

@@ -24,6 +24,7 @@
 #include "base/thread_pool.hpp"
 #include "data/dataset.hpp"
 #include "epoch_cost.hpp"
+#include "support/shard_plans.hpp"
 #include "train/shards.hpp"
 
 namespace concerto::bench {

@@ -76,7 +76,7 @@ bool is_fused(const MemoryShape& shape, std::uint32_t widest) {
          (shape.solver != MemoryShape::Solver::kSgd && shape.rank <= widest);
 }
 
-/// Segments of giant rows, as plan_rows cuts them: the fewest that hold all entries, and one more a row.
+/// Segments of giant rows, as plan_ranges cuts them: the fewest that hold all entries, and one more a row.
 std::uint64_t most_segments(const MemoryShape& shape, RowIndex rows) {
   const std::uint64_t giants = std::min<std::uint64_t>(rows, shape.entries / (kSegmentEntries + 1));
   return giants == 0 ? 0 : shape.entries / kSegmentEntries + giants;

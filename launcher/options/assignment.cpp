@@ -1,8 +1,6 @@
 // Options and schedulers, reconciled.
 #include "options/assignment.hpp"
 
-#include <algorithm>
-
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"

@@ -22,6 +22,7 @@
 #include "base/check.hpp"
 #include "base/codec/decimal.hpp"
 #include "base/codec/split.hpp"
+#include "base/system/exec_pointers.hpp"
 
 namespace concerto {
 namespace {
@@ -35,15 +36,6 @@ std::optional<Pipe> make_pipe() {
   std::array<int, 2> ends{};
   if (::pipe2(ends.data(), O_CLOEXEC) != 0) return std::nullopt;
   return Pipe{Descriptor(ends[0]), Descriptor(ends[1])};
-}
-
-/// Pointers for exec, made before fork: nothing may be allocated after.
-std::vector<char*> pointers(std::vector<std::string>& texts) {
-  std::vector<char*> result;
-  result.reserve(texts.size() + 1);
-  for (std::string& text : texts) result.push_back(text.data());
-  result.push_back(nullptr);
-  return result;
 }
 
 /// What the child needs, ready to use.
@@ -197,8 +189,8 @@ Result<StartedProcess> start_process(const ProcessSpec& spec) {
   std::vector<std::string> arguments = spec.command;
   std::vector<std::string> variables;
   for (const auto& [name, value] : spec.environment) variables.push_back(fmt::format("{}={}", name, value));
-  const std::vector<char*> argument_pointers = pointers(arguments);
-  const std::vector<char*> variable_pointers = pointers(variables);
+  const std::vector<char*> argument_pointers = exec_pointers(arguments);
+  const std::vector<char*> variable_pointers = exec_pointers(variables);
   cpu_set_t processors;
   CPU_ZERO(&processors);
   for (const int processor : spec.processors) CPU_SET(processor, &processors);

@@ -1,5 +1,4 @@
 // The first launcher's own store, its authority, and the way to them for the others.
-#include <algorithm>
 #include <atomic>
 #include <functional>
 #include <map>

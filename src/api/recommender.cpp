@@ -24,7 +24,6 @@
 #include "recommend/update/update.hpp"
 #include "run/baselines/other_lists.hpp"
 #include "run/evaluation/evaluation.hpp"
-#include "table/typed/table.hpp"
 
 namespace concerto {
 namespace {

@@ -1,8 +1,6 @@
 // Identities as URIs.
 #include "comm/identity.hpp"
 
-#include <algorithm>
-
 #include <fmt/format.h>
 
 #include "base/codec/decimal.hpp"

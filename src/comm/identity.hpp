@@ -33,9 +33,6 @@ struct Identity {
 /// Followed by a URI, the key of the store by which a certificate is asked for (renewal.hpp).
 inline constexpr std::string_view kCertificateRequests = "certificates/requests/";
 
-/// May this process write the key, by the tables of roles.hpp?
-[[nodiscard]] bool may_write(const Identity& who, std::string_view key);
-
 /// What a process shows others: PEM texts. The key never leaves memory or a file that only its user can read.
 struct Credentials {
   std::string certificate;

@@ -59,10 +59,6 @@ Privilege privilege_to_write(const Identity& who, std::string_view key) {
   return Privilege::kWriteAnyKey;
 }
 
-bool may_write(const Identity& who, std::string_view key) {
-  return may(who.role, privilege_to_write(who, key));
-}
-
 std::string_view to_string(Role role) noexcept {
   return kRoleNamesByValue[static_cast<std::size_t>(role)];
 }

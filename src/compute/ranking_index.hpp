@@ -62,10 +62,7 @@ class RankingIndex {
   RankingIndex(const RankingIndex&) = delete;
   RankingIndex& operator=(const RankingIndex&) = delete;
 
-  /// Returns the top `k` candidates for each row of `queries`, computed on the calling thread. Several threads may call
-  /// this concurrently. `exclude` may be null.
-  [[nodiscard]] TopKResult top_k(const FactorTable& queries, const CompressedRows* exclude, std::uint32_t k) const;
-  /// Returns the top candidates for each row of `queries`, with the options in `how`.
+  /// Returns the top candidates for each row of `queries`. Several threads may call this concurrently.
   [[nodiscard]] TopKResult search(const FactorTable& queries, const Search& how) const;
 
  private:

@@ -2,7 +2,6 @@
 #include "concerto/config/config.hpp"
 
 #include <algorithm>
-#include <utility>
 #include <variant>
 
 #include <fmt/format.h>

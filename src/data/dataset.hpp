@@ -246,7 +246,7 @@ struct DataSpec {  // NOLINT(clang-analyzer-optin.performance.Padding): the fiel
   /// Whether an update needs the earlier lines themselves, because the value and the latest time of a pair do not tell
   /// what becomes of it. `has_returns` is whether a value is negative.
   [[nodiscard]] bool needs_lines(bool has_times, bool has_returns) const noexcept {
-    if (nets_returns && (has_returns || (has_amounts && !use_values))) return true;
+    if (min_item_entries > 1 || (nets_returns && (has_returns || (has_amounts && !use_values)))) return true;
     return has_times && (filters_values() || keeps_repeats || half_life_seconds > 0.0 ||
                          (use_values && duplicates != Duplicates::kLast));
   }

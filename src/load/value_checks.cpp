@@ -46,7 +46,8 @@ void log_meaning_of_values(const DataRecord& record, const DataSpec& rules, cons
   const std::vector<float>& extremes = record.summary.extremes;
   if (rules.use_values && !extremes.empty()) {
     log.info(fmt::format("the values, from {:g} to {:g}, are {}", extremes.front(), extremes.back(),
-                         rules.is_implicit ? "weights of implicit feedback" : "fitted as ratings"));
+                         rules.is_implicit ? "weights of implicit feedback"
+                                           : "fitted as ratings; for counts, pass --objective implicit"));
   } else if (!record.read_as.columns.value.empty()) {
     log.info(R"(each interaction with a value above 0 counts as 1; model.values = "weight" would use the values)");
   }

@@ -6,8 +6,6 @@
 #include <cstdint>
 #include <map>
 
-#include "concerto/base/error.hpp"
-
 #include "data/build/lines.hpp"
 #include "load/prepared_source.hpp"
 #include "load/reading_rules.hpp"
@@ -48,7 +46,7 @@ ValueKind kind_of_values(const std::string& name, const data::ValueVariety& valu
 ValueKind detect_value_kind(const Config& config) {
   const std::string& path = config.data.train;
   if (Dataset::is_prepared(path)) return kind_of_prepared(config);
-  ReadOptions options = layout_options(config.data);
+  const ReadOptions options = layout_options(config.data);
   if (!builder::can_be_spilled(path, options.format)) {
     ThreadPool pool(config.compute.threads);
     data::ValueVariety variety;
@@ -59,9 +57,10 @@ ValueKind detect_value_kind(const Config& config) {
   const ColumnNames& columns = read_as.columns;
   const bool lacks_column = columns.value.empty() && !columns.user.empty();
   if (lacks_column || data::is_name_of_counts(columns.value)) return ValueKind::kNone;
-  // Unless it is selected, the scan ignores a column that the first part lacks.
-  if (read_as.is_parquet && !data::is_digits(columns.value)) options.columns.value = columns.value;
-  return kind_of_values(columns.value, data::scan_values(path, options, config.compute.threads));
+  const data::ValueVariety values = data::scan_values(path, options, config.compute.threads);
+  // The scan ignores a column that the first part lacks. Reading the values then names that part.
+  return values.is_empty() && !columns.value.empty() ? kind_by_name(columns.value)
+                                                     : kind_of_values(columns.value, values);
 }
 
 bool may_hold_amounts(const ReadAs& read_as) {

@@ -2,7 +2,6 @@
 #include "model/metadata.hpp"
 
 #include <type_traits>
-#include <utility>
 
 #include "concerto/base/error.hpp"
 

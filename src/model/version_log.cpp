@@ -5,7 +5,6 @@
 #include "model/version_log.hpp"
 
 #include <algorithm>
-#include <array>
 #include <chrono>
 #include <cstring>
 #include <utility>

@@ -1,7 +1,6 @@
 // Lets `Training` take over the epoch history and the best epoch of an asynchronous run (see adopted_course.hpp).
 #include "train/adopted_course.hpp"
 
-#include <algorithm>
 #include <cstddef>
 #include <utility>
 

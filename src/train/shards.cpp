@@ -6,7 +6,6 @@
 #include <iterator>
 #include <limits>
 #include <numeric>
-#include <utility>
 
 #include "base/check.hpp"
 #include "compute/sgd_order.hpp"

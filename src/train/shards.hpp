@@ -38,10 +38,6 @@ struct ShardPlan {
   [[nodiscard]] const TableShards& of(Side side) const noexcept { return side == Side::kUsers ? users : items; }
 };
 
-/// `ranks` >= 1, `rounds` >= 1.
-[[nodiscard]] ShardPlan plan_shards(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
-                                    Rank ranks, std::uint32_t rounds);
-
 /// The ranks that own blocks at some time, in order.
 using Lineup = std::vector<Rank>;
 /// The plan after changes of members, each of which moves only what it must. Owners are places in the last lineup.

@@ -13,6 +13,7 @@
 #include "comm/tls/access_file.hpp"
 #include "http/access/tokens.hpp"
 #include "monitor/progress.hpp"
+#include "support/write_access.hpp"
 
 namespace {
 

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "cluster/async/replication/replicator.hpp"
+#include "support/memberships.hpp"
 
 namespace concerto::test {
 

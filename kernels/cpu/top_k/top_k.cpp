@@ -487,8 +487,4 @@ TopKResult RankingIndex::search(const FactorTable& queries, const Search& how) c
   return result;
 }
 
-TopKResult RankingIndex::top_k(const FactorTable& queries, const CompressedRows* exclude, std::uint32_t k) const {
-  return search(queries, {exclude, k});
-}
-
 }  // namespace concerto

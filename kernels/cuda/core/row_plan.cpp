@@ -48,11 +48,6 @@ void classify(std::span<const EntryIndex> offsets, std::span<const EntryIndex> c
 
 }  // namespace
 
-RowPlan plan_rows(std::span<const EntryIndex> offsets, std::span<const EntryIndex> counted, RowRange rows,
-                  const PlanLimits& limits) {
-  return plan_ranges(offsets, counted, {&rows, 1}, limits);
-}
-
 RowPlan plan_ranges(std::span<const EntryIndex> offsets, std::span<const EntryIndex> counted,
                     std::span<const RowRange> ranges, const PlanLimits& limits) {
   RowPlan plan;
@@ -60,10 +55,6 @@ RowPlan plan_ranges(std::span<const EntryIndex> offsets, std::span<const EntryIn
   longest_first(plan.light);
   longest_first(plan.medium);
   return plan;
-}
-
-RowPlan plan_sums(std::span<const EntryIndex> offsets, RowRange rows, std::uint32_t segment_entries) {
-  return plan_sums(offsets, std::span(&rows, 1), segment_entries);
 }
 
 RowPlan plan_sums(std::span<const EntryIndex> offsets, std::span<const RowRange> ranges,

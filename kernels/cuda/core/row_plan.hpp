@@ -50,15 +50,12 @@ struct RowPlan {
   std::vector<GiantRow> giants;
 };
 
-/// The plan of [rows.begin, rows.end). `counted` gives each row's number of entries that count; empty: all do. Rows
+/// The plan of the rows in `ranges`. `counted` gives each row's number of entries that count; empty: all do. Rows
 /// that have entries but none that counts are empty. O(rows).
-[[nodiscard]] RowPlan plan_rows(std::span<const EntryIndex> offsets, std::span<const EntryIndex> counted, RowRange rows,
-                                const PlanLimits& limits);
 [[nodiscard]] RowPlan plan_ranges(std::span<const EntryIndex> offsets, std::span<const EntryIndex> counted,
                                   std::span<const RowRange> ranges, const PlanLimits& limits);
 
 /// The same where rows are summed and not solved: each is cut into segments, one at least.
-[[nodiscard]] RowPlan plan_sums(std::span<const EntryIndex> offsets, RowRange rows, std::uint32_t segment_entries);
 [[nodiscard]] RowPlan plan_sums(std::span<const EntryIndex> offsets, std::span<const RowRange> ranges,
                                 std::uint32_t segment_entries);
 

@@ -21,6 +21,7 @@
 
 #include "base/codec/split.hpp"
 #include "base/system/descriptor.hpp"
+#include "base/system/exec_pointers.hpp"
 
 namespace concerto::bench {
 namespace {
@@ -55,14 +56,6 @@ bool is_of_job(std::string_view variable) {
   ::_exit(kNotRun);
 }
 
-std::vector<char*> pointers(std::vector<std::string>& texts) {
-  std::vector<char*> result;
-  result.reserve(texts.size() + 1);
-  for (std::string& text : texts) result.push_back(text.data());
-  result.push_back(nullptr);
-  return result;
-}
-
 bool is_program(const fs::path& path) {
   std::error_code ignored;
   return fs::is_regular_file(path, ignored) && ::access(path.c_str(), X_OK) == 0;
@@ -79,8 +72,8 @@ int run_child(const std::vector<std::string>& command, const fs::path& log, cons
   for (char** one = environ; *one != nullptr; ++one) {
     if (!is_of_job(*one)) variables.emplace_back(*one);
   }
-  const std::vector<char*> arguments = pointers(words);
-  const std::vector<char*> environment = pointers(variables);
+  const std::vector<char*> arguments = exec_pointers(words);
+  const std::vector<char*> environment = exec_pointers(variables);
   const pid_t parent = ::getpid();
   const pid_t child = ::fork();
   if (child < 0) throw io_error("start", command.front());

@@ -1,8 +1,6 @@
 // `concerto doctor [CONFIG.toml]`: whether a run could go well here, alone or as one rank of a job.
 #include <algorithm>
 
-#include <fmt/format.h>
-
 #include "concerto/base/at_rest_key.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
@@ -14,7 +12,6 @@
 #include "cli/doctor/probe.hpp"
 #include "cluster/rendezvous/job_store.hpp"
 #include "comm/etcd/cluster.hpp"
-#include "comm/stores.hpp"
 #include "load/reading_rules.hpp"
 #include "load/value_meaning.hpp"
 

@@ -156,9 +156,6 @@ void print_summary(const ProgramRun& run, Console& console) {
     out << (run.outcome.refit ? "\non the validation set, before the refit:\n" : "\non the validation set:\n");
     print_metrics(out, *result.final_validation, {});
   }
-  if (config.model.objective == "explicit" && !config.model.automatic &&
-      std::ranges::count(config.named, "model.objective") == 0)
-    out << "\nIf the values are quantities or counts rather than ratings, add --objective implicit --auto\n";
   if (config.model.objective == "implicit" && !config.model.automatic && !config.model.uses_times()) {
     out << "\nAnother loss, a trend or recency often gives better lists. To choose them on a validation set, add "
            "--auto\n";

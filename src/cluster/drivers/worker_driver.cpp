@@ -10,7 +10,6 @@
 #include <ctime>
 #include <filesystem>
 #include <future>
-#include <map>
 #include <string>
 #include <system_error>
 #include <utility>

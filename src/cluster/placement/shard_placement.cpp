@@ -103,13 +103,6 @@ ShardPlan plan_both_matrices(const RowLengths& by_user, const RowLengths& by_ite
 
 }  // namespace
 
-ShardPlan plan_shards(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work, Rank ranks,
-                      std::uint32_t rounds) {
-  Lineup all(ranks);
-  std::iota(all.begin(), all.end(), Rank{0});
-  return plan_shards_after(by_user, by_item, work, std::span(&all, 1), rounds);
-}
-
 ShardPlan plan_shards_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
                             std::span<const Lineup> lineups, std::uint32_t rounds) {
   return plan_both_matrices(by_user, by_item, work, lineups, rounds, false, {});

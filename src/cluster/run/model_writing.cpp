@@ -84,7 +84,7 @@ class DistributedFiles {
 
   /// Returns how many bytes a task should write.
   [[nodiscard]] std::uint64_t task_bytes() const noexcept {
-    constexpr std::uint64_t kReceivedBytes = std::uint64_t{2} << 20U;
+    constexpr std::uint64_t kReceivedBytes = std::uint64_t{1} << 20U;
     return kReceivedBytes * writers_.size() / steps_->ranks();
   }
 

@@ -1,7 +1,6 @@
 // Operations become schedules on lanes; the first failure, a deadline or abort() ends them all.
 #include "comm/collectives/scheduled_communicator.hpp"
 
-#include <algorithm>
 #include <numeric>
 #include <vector>
 

@@ -7,7 +7,6 @@
 
 #include <fmt/format.h>
 
-#include "base/check.hpp"
 #include "comm/embedded/paged_listing.hpp"
 
 namespace concerto::embedded {

@@ -2,7 +2,6 @@
 #include "comm/embedded/wire.hpp"
 
 #include <type_traits>
-#include <utility>
 
 #include "base/check.hpp"
 #include "base/codec/record.hpp"

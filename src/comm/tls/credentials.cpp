@@ -1,7 +1,6 @@
 // Credentials as text, in files and through descriptors.
 #include <cerrno>
 #include <cstring>
-#include <optional>
 
 #include <fcntl.h>
 #include <fmt/format.h>

@@ -1,5 +1,4 @@
 // The token that lets a launcher join a job: drawing, writing, reading.
-#include <algorithm>
 #include <array>
 #include <charconv>
 

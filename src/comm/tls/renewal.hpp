@@ -1,9 +1,9 @@
 // Issues certificates after a job has started, for new incarnations of workers and to replace certificates before they
 // expire.
 //
-// Requests go through the built-in store, which authenticates the writer of each key (see `may_write`). A worker may
-// request a certificate for its own incarnation. A launcher may request one for any worker, or for any launcher except
-// launcher 0. The requester generates a new key pair and sends only the public key.
+// Requests go through the built-in store, which authenticates the writer of each key (see `privilege_to_write`). A
+// worker may request a certificate for its own incarnation. A launcher may request one for any worker, or for any
+// launcher except launcher 0. The requester generates a new key pair and sends only the public key.
 #pragma once
 
 #include <chrono>

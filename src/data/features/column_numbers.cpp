@@ -86,8 +86,9 @@ std::optional<double> parse_grouped_amount(std::string_view text, char decimal_m
   return parse_plain_amount(decimals.empty() ? plain : plain + '.' + std::string(decimals));
 }
 
-/// Normalizes the punctuation of an amount. Replaces typographic apostrophes and dashes, the dash in "12,-", and the
-/// parentheses that accountants put around a negative number. Also gives "m2" and "m3" a superscript digit.
+/// Normalizes the punctuation of an amount. Replaces full-width digits and marks, typographic apostrophes and dashes,
+/// the dash in "12,-", and the parentheses that accountants put around a negative number. Also gives "m2" and "m3" a
+/// superscript digit.
 std::string normalize_punctuation(std::string_view text) {
   using Replacement = std::pair<std::string_view, std::string_view>;
   constexpr auto kReplacements = std::to_array<Replacement>({{"\u2019", "'"},
@@ -99,6 +100,9 @@ std::string normalize_punctuation(std::string_view text) {
                                                              {"m3", "m\u00b3"}});
   std::string scratch;
   std::string plain(data::normalize_id(text, scratch));
+  constexpr std::string_view kFullWidth = "\xef\xbc";  // In UTF-8, the next byte is the ASCII code plus 0x60.
+  for (std::size_t at = 0; (at = plain.find(kFullWidth, at)) != std::string::npos;)
+    plain.replace(at, 3, 1, static_cast<char>(plain[at + 2] - 0x60));
   for (const auto& [from, to] : kReplacements) {
     for (std::size_t at = plain.find(from); at != std::string::npos; at = plain.find(from))
       plain.replace(at, from.size(), to);

@@ -2,7 +2,6 @@
 #include "data/prepared/prepared_directory.hpp"
 
 #include <algorithm>
-#include <array>
 #include <cmath>
 #include <mutex>
 #include <numeric>

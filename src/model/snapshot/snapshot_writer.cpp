@@ -2,7 +2,6 @@
 // for the other writers' receipts.
 #include "model/snapshot/snapshot_writer.hpp"
 
-#include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <condition_variable>

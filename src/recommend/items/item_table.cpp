@@ -14,7 +14,6 @@
 #include "data/features/long_rows.hpp"
 #include "data/features/words.hpp"
 #include "load/training_features.hpp"
-#include "model/feature_map.hpp"
 #include "table/bytes/encoding.hpp"
 
 namespace concerto {

@@ -6,6 +6,7 @@
 #include <functional>
 #include <iterator>
 #include <ranges>
+#include <set>
 #include <utility>
 
 #include <fmt/format.h>
@@ -161,6 +162,26 @@ class LineMerger {
     for (const InputLine& line : kept) append_line(lines_, line);
   }
 
+  /// Adds the stored lines of the items that may pass `data.min_count` with the `added` lines.
+  void add_rare_items(std::span<const InputLine> added) {
+    const IdMap& known = settings_.known_items;
+    is_rare_.resize(model_.item_ids.size());
+    for (const InputLine& line : added) is_rare_[line.item] = line.item >= known.size() || !known.is_used(line.item);
+    std::set<std::pair<RowIndex, RowIndex>> pairs;
+    const auto add = [&](RowIndex user, RowIndex item) {
+      if (is_rare_[item]) pairs.emplace(user, item);
+    };
+    const CompressedRows stored = before_.lines ? before_.lines->by_user.rows : CompressedRows();
+    for (RowIndex user = 0; user < stored.rows; ++user) {
+      for (const RowIndex item : stored.row_columns(user)) add(user, item);
+    }
+    for (const InputLine& line : others_) add(line.user, line.item);
+    for (const InputLine& line : added) pairs.erase(kPairOfLine(line));
+    for (const auto& [user, item] : pairs) {
+      for (const InputLine& line : stored_lines(user, item)) append_line(lines_, line);
+    }
+  }
+
   [[nodiscard]] MergedPairs finish() && {
     MergedPairs merged;
     merged.touched = pairs_of(lines_);
@@ -282,11 +303,27 @@ class LineMerger {
     return group({lines.users, lines.items, {}, {}}, {.use_values = false}).matrix;
   }
 
+  /// Drops the lines of the items that still have too few users. As in training, a user counts despite a later return.
+  void drop_rare_items(const Triples& lines, std::vector<Part>& parts) const {
+    Triples counted;
+    for (std::size_t k = 0; k < parts.size(); ++k) {
+      if (is_rare_[lines.items[k]] && parts[k] != Part::kForgotten && rules_.accepts(lines.values[k]))
+        append_line(counted, {lines.users[k], lines.items[k], 0, 0.0F});
+    }
+    std::vector<RowIndex> audiences(is_rare_.size());
+    for (const RowIndex item : pairs_of(counted).columns) ++audiences[item];
+    for (std::size_t k = 0; k < parts.size(); ++k) {
+      if (parts[k] == Part::kTrain && is_rare_[lines.items[k]] && audiences[lines.items[k]] < rules_.min_item_entries)
+        parts[k] = has_marks_ && EventWeights::is_shown(lines.values[k]) ? Part::kForgotten : Part::kDropped;
+    }
+  }
+
   /// Caps, filters, nets, ages and merges lines, as the builder does. With `rejected`, they may move `reference_time_`.
   [[nodiscard]] BuiltPairs build(Triples lines, CompressedMatrix* rejected = nullptr) {
-    RawRatings raw = builder::as_ratings(std::move(lines));
+    RawRatings raw = builder::as_ratings(is_rare_.empty() ? std::exchange(lines, {}) : lines);
     for (float& value : raw.values) value = rules_.accepts(value) ? settings_.caps.capped(value) : value;
-    const std::vector<Part> parts = apply_value_rules(raw, rules_, pool_);
+    std::vector<Part> parts = apply_value_rules(raw, rules_, pool_);
+    if (!is_rare_.empty()) drop_rare_items(lines, parts);
     Triples dropped;
     for (std::size_t k = 0; k < parts.size(); ++k) {
       if (parts[k] == Part::kDropped) append_line(dropped, {raw.users.values[k], raw.items.values[k], 0, 0.0F});
@@ -403,6 +440,7 @@ class LineMerger {
   Triples lines_;                  ///< All lines of the touched pairs.
   Triples earlier_;                ///< Their stored lines, if the own counts are not all from those.
   Triples fresh_;
+  std::vector<bool> is_rare_;  ///< The items to which `data.min_count` applies, or empty without that filter.
   std::optional<double> reference_time_;
 };
 
@@ -417,6 +455,7 @@ std::vector<InputLine> lines_in_rows(const RawRatings& raw, const Model& model, 
 MergedPairs merge_lines(const KnownPairs& before, std::span<const InputLine> added, const MergeSettings& settings,
                         ThreadPool& pool) {
   LineMerger merger(before, settings, pool);
+  if (settings.rules.min_item_entries > 1) merger.add_rare_items(added);
   while (!added.empty()) {
     const auto next = std::ranges::find_if(
         added, [&](const InputLine& line) { return kPairOfLine(line) != kPairOfLine(added.front()); });

@@ -1,7 +1,6 @@
 // Removes users and items from a model (see removal.hpp).
 #include "recommend/update/removal.hpp"
 
-#include <algorithm>
 #include <set>
 
 #include <fmt/format.h>

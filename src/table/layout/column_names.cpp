@@ -44,12 +44,13 @@ constexpr std::string_view kItemNouns =
     "course anime business restaurant cafe hotel venue poi listing beer wine artikel art mat produkt producto produit "
     "produto prodotto articulo \u5546\u54c1 \u4ea7\u54c1";
 // These weaker nouns get half the score, so that a column with one of the nouns above is preferred.
-constexpr std::string_view kOtherUserNouns = "session cookie anonymous profile email";
+constexpr std::string_view kOtherUserNouns = "session cookie anonymous profile email reviewers";
 constexpr std::string_view kOtherItemNouns =
-    "artist album page url content post title variant material barcode app place";
+    "artist album page url content post title variant material barcode app place repo repository";
 constexpr auto kIdWords = std::to_array<std::string_view>(
-    {"uuid", "guid", "id",  "key",        "number", "nummer", "num", "nbr", "no", "nr",     "codigo", "code",
-     "cod",  "cd",   "idx", "identifier", "hash",   "ref",    "sk",  "fk",  "pk", "unique", "pseudo", "\u7f16\u53f7"});
+    {"uuid", "guid", "objectid", "id",   "key",    "number", "nummer",      "num",        "nbr",
+     "no",   "nr",   "codigo",   "code", "cod",    "cd",     "idx",         "identifier", "hash",
+     "ref",  "sk",   "fk",       "pk",   "unique", "pseudo", "\u7f16\u53f7"});
 constexpr auto kLabelWords = std::to_array<std::string_view>(
     {"email", "name", "title", "uri", "url", "slug", "purchased", "description", "desc"});
 
@@ -124,7 +125,7 @@ int value_score(std::string_view name) {
   const bool is_clear = std::ranges::all_of(
       words_of_name(name), [&](const std::string& word) { return is_in_word_list(word, kOfInteraction); });
   const bool is_rating = has_listed_word(name, "rating ratings stars overall") ||
-                         is_in_word_list(name_key(name), "reviewscore userscore myscore");
+                         is_in_word_list(name_key(name), "review reviewscore userscore myscore");
   if (is_in_word_list(name_key(name), "quantityordered cnt")) return kClearNameScore;
   if (!is_clear) return 0;
   if (is_rating) return kClearNameScore + 1;
@@ -217,7 +218,7 @@ int name_score(std::string_view name, ColumnRole role) {
 
 bool is_name_of_ratings(std::string_view name) {
   const std::string key = name_key(name);
-  return key == "overall" || key == "rate" ||
+  return is_in_word_list(key, "overall rate review") ||
          std::ranges::any_of(std::array{"rating", "stars", "score", "grade", "vote", "bewertung"},
                              [&](const char* word) { return key.find(word) != std::string::npos; });
 }

@@ -216,6 +216,10 @@ bool is_long_number(std::string_view cell) {
   return cell.size() > 2 && is_digits(cell);
 }
 
+bool is_time_of_day(std::string_view cell) {
+  return cell.find(':') <= 2 && cell.find_first_not_of("0123456789:") == std::string_view::npos;
+}
+
 bool is_flag(std::string_view cell) {
   return cell == "0" || cell == "1" || is_boolean(cell);
 }
@@ -282,6 +286,7 @@ class ColumnChooser {
   [[nodiscard]] int id_score(unsigned column, ColumnRole role) const;
   [[nodiscard]] std::pair<unsigned, unsigned> find_id_by_name(ColumnRole role) const;
   [[nodiscard]] unsigned find_basket_column() const;
+  [[nodiscard]] std::optional<ColumnAssignment> assign_by_elimination() const;
   void choose_id_columns();
   void weigh_other_user_columns();
   void replace_row_key_item();
@@ -369,7 +374,8 @@ void ColumnChooser::assign_third_column(ColumnAssignment& places) const {
                            has_listed_word(name(third), "key seq sequence");
   const bool is_amount =
       has_listed_word(name(third), "qty quantity count items units amount total value score rating per");
-  const bool is_key = key.ends_with("id") || (is_position && !is_amount);
+  const bool is_key =
+      key.ends_with("id") || ((is_position || name_score(name(third), ColumnRole::kItem) > 0) && !is_amount);
   if (looks_like_time(third)) {
     if (places.time == kNoColumn) places.time = third;
   } else if ((!is_key && most_cells_match(table_, third, is_number)) ||
@@ -474,6 +480,41 @@ unsigned ColumnChooser::find_basket_column() const {
                                                                                                        : kNoColumn;
 }
 
+/// Gives the open roles of user and item to the remaining columns that may hold ids, in their order, if there are just
+/// as many. If no name has settled either id, no name will reveal ratings either. A short scale is then the value, and
+/// other numbers are a reason to give up.
+std::optional<ColumnAssignment> ColumnChooser::assign_by_elimination() const {
+  constexpr std::size_t kLongestScale = 11;
+  const unsigned known = std::min(places_.user, places_.item);
+  const bool has_attributes = known != kNoColumn && count_cells(table_, known).repeats() >= kEnoughRepeats;
+  ColumnAssignment places = places_;
+  std::vector<unsigned> ids;
+  for (const unsigned column : order_) {
+    const std::size_t distinct = count_cells(table_, column).distinct;
+    if (!is_unassigned(column) || distinct < 2 || is_row_counter(table_, column) ||
+        most_cells_match(table_, column, is_time_of_day) || (has_attributes && is_determined_by(table_, column, known)))
+      continue;
+    const bool has_numbers = most_cells_match(table_, column, is_number);
+    const bool is_scale = has_numbers && distinct <= kLongestScale && !is_grouped_by(table_, column);
+    const bool is_amount = distinct == 2 || is_name_of_counts(name(column)) || is_name_of_ratings(name(column)) ||
+                           has_listed_word(name(column), "price amount total cost");
+    if (places.time == kNoColumn && looks_like_time(column)) {
+      if (table_.names.empty()) places.time = column;
+    } else if (known == kNoColumn && is_scale && places.value == kNoColumn) {
+      places.value = column;
+    } else if (may_hold_ids(table_, column) && !(has_numbers && is_amount)) {
+      ids.push_back(column);
+    } else if (known == kNoColumn && has_numbers) {
+      return std::nullopt;
+    }
+  }
+  if (table_.lines.size() < kMinReliableLines || ids.size() != (known == kNoColumn ? 2 : 1)) return std::nullopt;
+  if (places.user == kNoColumn) places.user = ids.front();
+  if (places.item == kNoColumn) places.item = ids.back();
+  places.is_by_contents = true;
+  return places;
+}
+
 void ColumnChooser::choose_id_columns() {
   std::optional<ColumnAssignment> placed = assign_by_position();
   std::string problem;
@@ -492,6 +533,7 @@ void ColumnChooser::choose_id_columns() {
           overrules_places || id_score(best, role.role) >= kClearNameScore || best == order_[0] || best == order_[1];
   }
   if (problem.empty() && (!placed || overrules_places)) return;
+  if (!placed && !has_ids()) placed = assign_by_elimination();
   // If a name puts one id in the place of the other, the ids are in the opposite order.
   if (placed && overrules_places && (places_.user == placed->item || places_.item == placed->user)) {
     std::swap(placed->user, placed->item);
@@ -603,7 +645,7 @@ void ColumnChooser::choose_time_column() {
   const auto loses_for = [&](unsigned ids) {
     return is_attribute_of(chosen, ids) && (!is_determined_by(table_, rival, ids) || is_in_time_order(table_, rival));
   };
-  const bool is_time_of_day = !holds_times(table_, chosen) && !most_cells_match(table_, chosen, is_number, false);
+  const bool lacks_dates = !holds_times(table_, chosen) && !most_cells_match(table_, chosen, is_number, false);
   const bool stands_still = count_cells(table_, chosen).distinct == 1 && time_score(rival) >= kClearNameScore &&
                             count_cells(table_, rival).distinct >= kEnoughRepeats;
   const bool is_doubtful = stands_still || loses_for(places_.user) || loses_for(places_.item);
@@ -611,9 +653,9 @@ void ColumnChooser::choose_time_column() {
   // clear name such as "timestamp" is therefore kept.
   const bool has_weaker_name = time_score(chosen) < kClearNameScore ||
                                (has_listed_word(name(chosen), "created") && time_score(rival) >= kClearNameScore);
-  if (is_time_of_day || (is_doubtful && has_weaker_name)) {
+  if (lacks_dates || (is_doubtful && has_weaker_name)) {
     places_.time = rival;
-    places_.is_by_contents = !is_time_of_day || places_.is_by_contents;
+    places_.is_by_contents = !lacks_dates || places_.is_by_contents;
   }
 }
 

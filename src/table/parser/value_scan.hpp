@@ -20,6 +20,7 @@ class ValueVariety {
     return first_.empty() ? has_unreadable_ : lowest_ < highest_ && !are_flags_;
   }
 
+  [[nodiscard]] bool is_empty() const noexcept { return first_.empty(); }
   /// Returns whether the first values are positive integers with many ones or a long tail, as numbers of plays are.
   [[nodiscard]] bool look_like_counts() const;
   /// Returns whether more values would change no answer.

@@ -7,6 +7,7 @@
 #include <fmt/format.h>
 
 #include "cluster/membership/peer_monitor.hpp"
+#include "support/memberships.hpp"
 
 namespace concerto::sim {
 namespace {

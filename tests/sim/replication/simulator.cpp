@@ -8,6 +8,7 @@
 
 #include "cluster/async/protocol/block_owners.hpp"
 #include "sim/replication/simulator_state.hpp"
+#include "support/memberships.hpp"
 
 namespace concerto::sim {
 namespace {

@@ -32,6 +32,7 @@ std::vector<ExportKind> export_kinds() {
   const Settings::value_type implicit{"model.objective", std::string("implicit")};
   const Settings::value_type weights{"model.values", std::string("weight")};
   const Settings::value_type aging{"model.half_life", std::string("10d")};
+  const Settings::value_type min_count{"data.min_count", std::int64_t{5}};
   const Settings::value_type repeats{"model.repeats", true};
   const Settings::value_type events{"data.events", std::string("view=1,buy=5,dislike=0")};
   const auto duplicates = [](const char* rule) { return Settings::value_type{"data.duplicates", std::string(rule)}; };
@@ -43,6 +44,10 @@ std::vector<ExportKind> export_kinds() {
           {kNone, {implicit}},
           {kNone, {implicit, {"model.trend", std::string("7d")}, {"model.recency", 0.5}}},
           {kNone, {implicit, aging}},
+          {kNone, {implicit, min_count}},
+          {kNone, {implicit, min_count, repeats, aging}},
+          {kRatings, {min_count}},
+          {kQuantities, {implicit, {"model.alpha", 2.0}, min_count}},
           {kNone, {implicit, repeats, {"model.repeat_weight", 1.0}, {"model.repeat_half_life", std::string("9d")}}},
           {kQuantities, {implicit}},
           {kQuantities, {implicit, aging}},

@@ -7,6 +7,7 @@
 #include "base/random/rng.hpp"
 #include "comm/identity.hpp"
 #include "support/frames.hpp"
+#include "support/write_access.hpp"
 
 namespace concerto {
 namespace {

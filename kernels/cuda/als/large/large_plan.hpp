@@ -59,7 +59,7 @@ struct LargePlan {
   std::uint32_t most_pieces = 0;
 };
 
-/// The plan of [rows.begin, rows.end). `counted` as in plan_rows (row_plan.hpp). O(rows + pieces).
+/// The plan of [rows.begin, rows.end). `counted` as in plan_ranges (row_plan.hpp). O(rows + pieces).
 [[nodiscard]] LargePlan plan_large_rows(std::span<const EntryIndex> offsets, std::span<const EntryIndex> counted,
                                         RowRange rows, const LargeLimits& limits);
 

@@ -8,25 +8,6 @@
 namespace concerto {
 namespace {
 
-/// The member, other than `owner`, with the highest random weight for the block: who it is changes only where that one
-/// goes or a higher one comes. Source: Thaler and Ravishankar 1998, "Using name-based mappings to increase hit rates".
-Rank choose(const PlacedBlock& block, const std::vector<Incarnation>& members, Rank owner) {
-  constexpr std::uint64_t kStream = 3;
-  Rank best = kNoRank;
-  std::uint64_t best_weight = 0;
-  for (Rank r = 0; r < members.size(); ++r) {
-    if (members[r] == 0 || r == owner) continue;
-    const auto words =
-        philox({static_cast<std::uint32_t>(block.key), static_cast<std::uint32_t>(block.key >> 32), r, 0}, kStream);
-    const std::uint64_t weight = std::uint64_t{words[0]} << 32 | words[1];
-    if (best == kNoRank || weight > best_weight) {
-      best = r;
-      best_weight = weight;
-    }
-  }
-  return best;
-}
-
 /// The lives that own and keep blocks, by rank.
 std::vector<Incarnation> staying_lives(const Membership& record) {
   std::vector<Incarnation> lives = record.members;
@@ -56,7 +37,7 @@ void choose_backups(const PlacedBlock& block, std::uint32_t copies, std::vector<
   add(place.successor);
   for (const Rank rank : place.further) add(rank);
   while (backups.size() + 1 < copies) {
-    if (!add(choose(block, candidates, kNoRank))) break;
+    if (!add(choose_member(block, candidates, kNoRank))) break;
   }
   if (backups.empty()) backups.push_back(kNoRank);
   place.successor = backups.front();
@@ -65,46 +46,21 @@ void choose_backups(const PlacedBlock& block, std::uint32_t copies, std::vector<
 
 }  // namespace
 
-Membership first_membership(std::span<const PlacedBlock> blocks, std::vector<Incarnation> members,
-                            std::span<const Rank> owners) {
-  std::vector<Rank> placed;
-  if (owners.empty()) {
-    placed = place_blocks(blocks, ranks_among(members));
-    owners = placed;
-  }
-  CONCERTO_CHECK(owners.size() == blocks.size(), "an owner for each block");
-  Membership record;
-  record.members = std::move(members);
-  record.places.resize(blocks.size());
-  for (std::size_t b = 0; b < blocks.size(); ++b) {
-    record.places[b] = {owners[b], choose(blocks[b], record.members, owners[b]), 1};
-  }
-  return record;
-}
-
-Membership next_membership(const Membership& before, std::span<const PlacedBlock> blocks,
-                           std::vector<Incarnation> members) {
-  CONCERTO_CHECK(before.places.size() == blocks.size(), "a record of other blocks");
-  Membership record;
-  record.epoch = before.epoch + 1;
-  record.members = std::move(members);
-  record.places = before.places;
-  for (std::size_t b = 0; b < blocks.size(); ++b) {
-    BlockPlace& place = record.places[b];
-    const bool stays = record.has(place.owner);
-    const bool is_same_life = stays && record.members[place.owner] == before.members[place.owner];
-    if (!stays) {
-      const bool can_succeed = place.successor != kNoRank && record.has(place.successor);
-      place.owner = can_succeed ? place.successor : choose(blocks[b], record.members, kNoRank);
-      CONCERTO_CHECK(place.owner != kNoRank, "a record without members");
+Rank choose_member(const PlacedBlock& block, const std::vector<Incarnation>& members, Rank owner) {
+  constexpr std::uint64_t kStream = 3;
+  Rank best = kNoRank;
+  std::uint64_t best_weight = 0;
+  for (Rank r = 0; r < members.size(); ++r) {
+    if (members[r] == 0 || r == owner) continue;
+    const auto words =
+        philox({static_cast<std::uint32_t>(block.key), static_cast<std::uint32_t>(block.key >> 32), r, 0}, kStream);
+    const std::uint64_t weight = std::uint64_t{words[0]} << 32 | words[1];
+    if (best == kNoRank || weight > best_weight) {
+      best = r;
+      best_weight = weight;
     }
-    if (!is_same_life) place.term = record.epoch;
-    // The second copy stays where it is while it can, or stability would have to be reached anew.
-    const bool has_successor =
-        place.successor != kNoRank && place.successor != place.owner && record.has(place.successor);
-    if (!has_successor) place.successor = choose(blocks[b], record.members, place.owner);
   }
-  return record;
+  return best;
 }
 
 Membership balanced_membership(std::span<const PlacedTable> tables, std::vector<Incarnation> members) {

@@ -38,17 +38,9 @@ struct Membership {
   [[nodiscard]] bool is_leaving(Rank rank) const noexcept { return std::ranges::find(leaving, rank) != leaving.end(); }
 };
 
-/// The first record: incarnation `members[r]` of each rank, all blocks in term 1. Initial values are the same
-/// everywhere, so nobody has anything to take over. `owners`, one a block, or place_blocks' where there are none.
-[[nodiscard]] Membership first_membership(std::span<const PlacedBlock> blocks, std::vector<Incarnation> members,
-                                          std::span<const Rank> owners = {});
-
-/// The record after a change of members. A block stays with its owner while that one
-/// lives in the same incarnation. The blocks of one that is gone go to their successors, those of one that came back as
-/// another incarnation stay with it; either is a new term, the record's epoch, because the new owner has to take over.
-/// At least one member.
-[[nodiscard]] Membership next_membership(const Membership& before, std::span<const PlacedBlock> blocks,
-                                         std::vector<Incarnation> members);
+/// The member, other than `owner`, with the highest random weight for the block: who it is changes only where that one
+/// goes or a higher one comes. Source: Thaler and Ravishankar 1998, "Using name-based mappings to increase hit rates".
+[[nodiscard]] Rank choose_member(const PlacedBlock& block, const std::vector<Incarnation>& members, Rank owner);
 
 /// A table's blocks. Those of a run are its tables', one after another.
 struct PlacedTable {

@@ -1,5 +1,4 @@
 // Messages of replicators as bytes. The parser reads what a peer sends: it believes nothing.
-#include <algorithm>
 #include <utility>
 
 #include "base/codec/record.hpp"

@@ -2,7 +2,6 @@
 #include "cluster/async/trainer/asynchronous.hpp"
 
 #include <algorithm>
-#include <array>
 #include <cstring>
 #include <mutex>
 #include <utility>

@@ -21,6 +21,7 @@
 #include "comm/communicators.hpp"
 #include "data/partition.hpp"
 #include "support/inproc_communicator.hpp"
+#include "support/shard_plans.hpp"
 
 namespace concerto {
 namespace {

@@ -8,6 +8,7 @@
 
 #include "ranks.hpp"
 #include "support/same_bytes.hpp"
+#include "support/shard_plans.hpp"
 
 namespace concerto {
 namespace {

@@ -13,6 +13,7 @@
 #include "compute/backends.hpp"
 #include "ranks.hpp"
 #include "support/same_bytes.hpp"
+#include "support/shard_plans.hpp"
 #include "unit/train/recording_backend.hpp"
 
 namespace concerto {

@@ -11,6 +11,7 @@
 #include "comm/run_keys.hpp"
 #include "comm/stores.hpp"
 #include "comm/tls/networks.hpp"
+#include "support/write_access.hpp"
 
 namespace concerto {
 namespace {

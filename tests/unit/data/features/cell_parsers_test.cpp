@@ -90,6 +90,7 @@ TEST(CellParsersTest, DoubtsAreReportedAndNamesAreNotNumbers) {
     (void)numbers_in_column(cells, true);
   EXPECT_THAT(numbers_in_column({"5 g", "7 g", "3"}), testing::ElementsAre(5.0, 7.0, 3.0));
   EXPECT_THAT(numbers_in_column({"$1", "$2", "3 USD", "$4 each"}), testing::ElementsAre(1.0, 2.0, 3.0, 4.0));
+  EXPECT_THAT(numbers_in_column({"\uff11\uff12\uff0e\uff15", "3.5"}), testing::ElementsAre(12.5, 3.5));  // Full width.
   EXPECT_THAT(numbers_in_column({"950", "1.2K"}), testing::ElementsAre(950.0, std::nullopt));
   EXPECT_THAT(numbers_in_column({"$1", "2 EUR"}, true), testing::ElementsAre(1.0, 2.0));
   EXPECT_THAT(numbers_in_column({"5 g", "7g", "1.5 KG", "2 m"}), testing::ElementsAre(5.0, 7.0, 1500.0, std::nullopt));

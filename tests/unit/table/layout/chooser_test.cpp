@@ -78,6 +78,25 @@ TEST_F(Chooser, WeighsNamesAndContents) {
   }
 }
 
+TEST_F(Chooser, TakesTheOnlyColumnsThatMayHoldIds) {
+  const std::vector<std::tuple<std::string, std::string, ColumnNames>> cases = {
+      {"user,invited,happening,date,price", "ufpdr", {"user", "happening", "", "date"}},
+      {"row,day,shop,item,item_cnt_day", "ndupr", {"shop", "item", "", "day"}},
+      {"user,home,thing,export,flag", "uupcf", {"user", "thing", "", ""}},
+      {"nr,wer,note,was,wann", "nurpd", {"wer", "was", "note", "wann"}},
+      {"item,user,review", "pur", {"user", "item", "review", ""}},
+      {"item_objectid,kind,user_objectid", "pou", {"user_objectid", "item_objectid", "", ""}},
+      {"CUSTOMER_ID,ORDER_NUMBER,MATERIAL_NUMBER", "uon", {"CUSTOMER_ID", "MATERIAL_NUMBER", "", ""}},
+  };
+  for (const auto& [header, kinds, expected] : cases)
+    EXPECT_EQ(read_text(table(header, kinds)).read_as.columns, expected) << header;
+  EXPECT_EQ(read_text(table("", "durp").substr(1)).read_as.columns, (ColumnNames{"2", "4", "3", "1"}));
+  // Another column might hold the items, or the ratings.
+  EXPECT_THAT(error_of_text(table("user,this,that,date,flag", "upodf")).message(),
+              HasSubstr("cannot identify the item"));
+  EXPECT_THAT(error_of_text(table("a,b,c,d,e", "uprfd")).message(), HasSubstr("cannot identify the user"));
+}
+
 TEST_F(Chooser, TakesRatingsAndTimesUnlessItIsTold) {
   const std::string text = table("USER_ID,ITEM_ID,click_time,view_time,REVIEW_RATING", "upddr");
   EXPECT_EQ(read_text(text).read_as.columns, (ColumnNames{"USER_ID", "ITEM_ID", "REVIEW_RATING", "click_time"}));

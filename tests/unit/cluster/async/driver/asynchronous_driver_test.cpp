@@ -12,6 +12,7 @@
 #include "comm/stores.hpp"
 #include "compute/backends.hpp"
 #include "support/inproc_network.hpp"
+#include "support/memberships.hpp"
 #include "unit/cluster/sync/ranks.hpp"
 
 namespace concerto {

@@ -7,6 +7,7 @@
 
 #include "base/random/rng.hpp"
 #include "support/allocations.hpp"
+#include "support/memberships.hpp"
 #include "support/replicator_group.hpp"
 
 namespace concerto {

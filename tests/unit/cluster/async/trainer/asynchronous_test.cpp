@@ -13,6 +13,7 @@
 
 #include "base/random/rng.hpp"
 #include "compute/backends.hpp"
+#include "support/memberships.hpp"
 #include "support/same_bytes.hpp"
 #include "unit/train/recording_backend.hpp"
 #include "unit/train/small_data.hpp"

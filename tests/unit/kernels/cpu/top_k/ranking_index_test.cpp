@@ -35,8 +35,8 @@ TEST(RankingIndex, ClustersGiveExactListsAtTheWidestMarginAndFullListsAtAny) {
     std::vector<std::uint8_t> is_listed(items.rows());
     for (std::uint8_t& one : is_listed) one = random.below(2) == 0 ? 1 : 0;
     const RankingIndex index({&items, {}, is_listed, false, 37}, &pool);
-    EXPECT_EQ(index.top_k(users, nullptr, k).candidates,
-              RankingIndex({&items, {}, is_listed}, nullptr).top_k(users, nullptr, k).candidates);
+    EXPECT_EQ(index.search(users, {nullptr, k}).candidates,
+              RankingIndex({&items, {}, is_listed}, nullptr).search(users, {nullptr, k}).candidates);
     const TopKResult rough = index.search(users, {.k = k, .margin = -0.2F});
     for (const RowIndex item : rough.candidates) ASSERT_TRUE(item != kNoRow && is_listed[item] != 0);
     EXPECT_EQ(rough.candidates, index.search(users, {.k = k, .margin = -0.2F, .pool = &pool}).candidates);
@@ -79,8 +79,8 @@ TEST(RankingIndex, EqualsTheBackendToTheBit) {
     const TopKResult expected =
         backend->top_k({on_backend(users).get(), rows, on_backend(items).get(), &all_rows, k, cosine, order});
     for (ThreadPool* screening : {&pool, static_cast<ThreadPool*>(nullptr)}) {
-      const TopKResult found =
-          RankingIndex({&items, order, is_listed, cosine}, screening).top_k(users, excludes ? &own_rows : nullptr, k);
+      const TopKResult found = RankingIndex({&items, order, is_listed, cosine}, screening)
+                                   .search(users, {excludes ? &own_rows : nullptr, k});
       ASSERT_EQ(found.candidates, expected.candidates) << "screened: " << (screening != nullptr);
       ASSERT_TRUE(same_bytes<float>(found.scores, expected.scores));
     }
@@ -104,7 +104,7 @@ TEST(RankArray, EqualsAnIndexOfThePaddedRowsToTheBit) {
     std::vector<std::uint8_t> is_listed((seed & 4) != 0 ? items.rows() : 0);
     for (std::uint8_t& one : is_listed) one = random.below(3) == 0 ? 1 : 0;
     const bool cosine = (seed & 1) != 0;
-    const TopKResult expected = RankingIndex({&items, {}, is_listed, cosine}, nullptr).top_k(users, nullptr, k);
+    const TopKResult expected = RankingIndex({&items, {}, is_listed, cosine}, nullptr).search(users, {nullptr, k});
     const TopKResult actual = rank_array(users, {std::span(packed).subspan(1), is_listed, nullptr, k, cosine}, pool);
     EXPECT_EQ(actual.candidates, expected.candidates);
     EXPECT_EQ(actual.scores, expected.scores);

@@ -15,6 +15,11 @@ std::vector<EntryIndex> offsets_of(const std::vector<EntryIndex>& lengths, Entry
   return offsets;
 }
 
+RowPlan plan_rows(std::span<const EntryIndex> offsets, std::span<const EntryIndex> counted, RowRange rows,
+                  const PlanLimits& limits) {
+  return plan_ranges(offsets, counted, {&rows, 1}, limits);
+}
+
 RowPlan plan_all(const std::vector<EntryIndex>& lengths, const PlanLimits& limits, EntryIndex first = 0) {
   return plan_rows(offsets_of(lengths, first), {}, {0, static_cast<RowIndex>(lengths.size())}, limits);
 }

@@ -13,6 +13,7 @@
 #include "compute/backends.hpp"
 #include "device/launch.cuh"
 #include "streams.hpp"
+#include "support/memberships.hpp"
 #include "support/same_bytes.hpp"
 #include "unit/train/small_data.hpp"
 
