@@ -243,9 +243,8 @@ void log_unknown_ids(const std::filesystem::path& path, const IdMatch& users, co
 }
 
 void log_file_layout(const std::filesystem::path& path, const ReadAs& read_as, const Log& log) {
-  if (const std::string text = describe(read_as); !text.empty()) {
-    log.info(fmt::format("{} is read as: {}", path.string(), text));
-  }
+  if (const std::string text = describe(read_as); !text.empty())
+    log.info((path.empty() ? "read as: " : path.string() + " is read as: ") + text);
   if (!read_as.warning.empty()) log.warn(read_as.warning);
 }
 

@@ -46,7 +46,8 @@ void read_and_build(const ReadLines& read, const BuildLines& build, const FileRu
 void read_held_out_and_build(const std::filesystem::path& path, const BuildLines& build, FileRules rules,
                              builder::Workspace& space, builder::Lines* other = nullptr);
 
-/// Logs one line on how a text file was parsed, and the reader's warning if there is one.
+/// Logs one line on how a text file was parsed, and the reader's warning if there is one. The training data has no
+/// `path`.
 void log_file_layout(const std::filesystem::path& path, const ReadAs& read_as, const Log& log);
 
 /// Reads a file, or the training set of a prepared directory.

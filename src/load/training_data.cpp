@@ -470,7 +470,7 @@ class Building {
     constexpr double kUnevenShare = 1.8;
     builder::Lines file = read_source(options);
     const RawRatings& about = file.metadata;
-    log_reading(about.read_as, std::exchange(describing_, {}));
+    log_file_layout({}, about.read_as, std::exchange(describing_, {}));
     data::require_clear_events(about.read_as, data_.train);
     const double share =
         static_cast<double>(team_.max(file.parsed)) / static_cast<double>(team_.sum(file.entries.size));
@@ -696,13 +696,6 @@ LoadedData Loader::load(std::optional<RawRatings> lines) const {
 
 LoadedData Loader::load_prepared_for_job(const PreparedSource& source) const {
   return completed_data(*this, take_stored(*this, source, false), source.files->digest_of("by_user"));
-}
-
-void log_reading(const ReadAs& read_as, const Log& log) {
-  const std::string text = describe(read_as);
-  if (!text.empty()) log.info("read as: " + text);
-
-  if (!read_as.warning.empty()) log.warn(read_as.warning);
 }
 
 bool can_fit_timestamps(EntryIndex entries, const MemoryBudget& budget) {

@@ -147,9 +147,6 @@ struct Loader {
   return Loader{data, rules, budget, &pool, log, stop}.load();
 }
 
-/// Logs one line on how a text file was parsed, so that the user can notice misidentified columns before training.
-void log_reading(const ReadAs& read_as, const Log& log);
-
 /// Returns true if there is enough memory for the optional timestamps of `entries` interactions.
 [[nodiscard]] bool can_fit_timestamps(EntryIndex entries, const MemoryBudget& budget);
 

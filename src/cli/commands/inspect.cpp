@@ -213,7 +213,7 @@ void run_inspect(const InspectArguments& arguments, Console& console) {
     require_memory(predict_loading_bytes(arguments.path, true, 0), {arguments.compute.memory_limit_bytes},
                    "loading " + arguments.path, "");
     const Inspected inspected = load_for_inspection(arguments, pool);
-    log_reading(inspected.read_as, console.log);
+    log_file_layout({}, inspected.read_as, console.log);
     if (arguments.is_json) {
       console.out << data_to_json(inspected.data.dataset, inspected.format, inspected.read_as) << '\n';
     } else {

@@ -13,7 +13,6 @@
 #include "load/provenance.hpp"
 #include "model/adjustments.hpp"
 #include "recommend/histories.hpp"
-#include "table/text/times.hpp"
 
 namespace concerto {
 

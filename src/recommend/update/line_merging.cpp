@@ -5,6 +5,7 @@
 #include <cmath>
 #include <functional>
 #include <iterator>
+#include <map>
 #include <ranges>
 #include <set>
 #include <utility>
@@ -22,7 +23,6 @@
 #include "data/times/time_batches.hpp"
 #include "data/times/timeline.hpp"
 #include "machine/memory.hpp"
-#include "recommend/histories.hpp"
 #include "recommend/update/aging.hpp"
 
 namespace concerto {
@@ -162,22 +162,29 @@ class LineMerger {
     for (const InputLine& line : kept) append_line(lines_, line);
   }
 
-  /// Adds the stored lines of the items that may pass `data.min_count` with the `added` lines.
+  /// Adds the stored lines of the items that may pass `data.min_count` with the `added` lines. An untrained item that
+  /// has enough users already was held out, and its lines stay so.
   void add_rare_items(std::span<const InputLine> added) {
-    const IdMap& known = settings_.known_items;
     is_rare_.resize(model_.item_ids.size());
-    for (const InputLine& line : added) is_rare_[line.item] = line.item >= known.size() || !known.is_used(line.item);
+    for (const InputLine& line : added) is_rare_[line.item] = true;
+    for (const RowIndex item : before_.trained.rows.columns) is_rare_[item] = false;
     std::set<std::pair<RowIndex, RowIndex>> pairs;
     const auto add = [&](RowIndex user, RowIndex item) {
       if (is_rare_[item]) pairs.emplace(user, item);
     };
-    const CompressedRows stored = before_.lines ? before_.lines->by_user.rows : CompressedRows();
+    const CompressedRows& stored = before_.lines->by_user.rows;
     for (RowIndex user = 0; user < stored.rows; ++user) {
       for (const RowIndex item : stored.row_columns(user)) add(user, item);
     }
     for (const InputLine& line : others_) add(line.user, line.item);
+    std::vector<RowIndex> audiences(is_rare_.size());
+    for (const auto& [user, item] : pairs) {
+      if (rules_.accepts(stored_lines(user, item).back().value) && ++audiences[item] >= rules_.min_item_entries)
+        is_rare_[item] = false;
+    }
     for (const InputLine& line : added) pairs.erase(kPairOfLine(line));
     for (const auto& [user, item] : pairs) {
+      if (!is_rare_[item]) continue;
       for (const InputLine& line : stored_lines(user, item)) append_line(lines_, line);
     }
   }
@@ -305,15 +312,15 @@ class LineMerger {
 
   /// Drops the lines of the items that still have too few users. As in training, a user counts despite a later return.
   void drop_rare_items(const Triples& lines, std::vector<Part>& parts) const {
-    Triples counted;
+    std::map<RowIndex, std::set<RowIndex>> audiences;
     for (std::size_t k = 0; k < parts.size(); ++k) {
       if (is_rare_[lines.items[k]] && parts[k] != Part::kForgotten && rules_.accepts(lines.values[k]))
-        append_line(counted, {lines.users[k], lines.items[k], 0, 0.0F});
+        audiences[lines.items[k]].insert(lines.users[k]);
     }
-    std::vector<RowIndex> audiences(is_rare_.size());
-    for (const RowIndex item : pairs_of(counted).columns) ++audiences[item];
+
     for (std::size_t k = 0; k < parts.size(); ++k) {
-      if (parts[k] == Part::kTrain && is_rare_[lines.items[k]] && audiences[lines.items[k]] < rules_.min_item_entries)
+      if (parts[k] == Part::kTrain && is_rare_[lines.items[k]] &&
+          audiences[lines.items[k]].size() < rules_.min_item_entries)
         parts[k] = has_marks_ && EventWeights::is_shown(lines.values[k]) ? Part::kForgotten : Part::kDropped;
     }
   }

@@ -46,9 +46,8 @@ struct KnownPairs {
 };
 
 struct MergeSettings {
-  const Model& model;        ///< It has the ids of all lines.
-  const IdMap& known_items;  ///< The items before the update. Those in use have passed `data.min_count`.
-  DataSpec rules;
+  const Model& model;  ///< It has the ids of all lines.
+  DataSpec rules;      ///< `min_item_entries` needs all earlier lines in `KnownPairs::lines`.
   data::OrdinaryRange caps;
   double end;        ///< The end of the log after the update. Untimed lines get this time.
   std::string name;  ///< The name of the lines in messages.

@@ -95,7 +95,7 @@ RemainingRows remove_rows(Model& model, Side side, std::span<const std::string> 
   std::vector<std::string> unknown;
   for (const std::string& id : removed) {
     const std::optional<RowIndex> row = ids.find(id);
-    const bool is_known = row ? ids.is_used(*row) : others.find(id).has_value();
+    const bool is_known = row ? ids.kind() != IdKind::kIndex || ids.is_used(*row) : others.find(id).has_value();
     if (!is_known && !model.trained.removed.contains(removal_key(side, id))) unknown.push_back(id);
   }
   RemainingRows remaining(ids, removed);

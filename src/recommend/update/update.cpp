@@ -315,7 +315,11 @@ Model model_with_extended_ids(const Model& old, const RawRatings& added, ThreadP
   model.item_ids = extended_ids(old.item_ids, added.items, added.shape_items);
   if (old.config->data.min_count > 1 && old.seen && old.seen->lines) {
     InputLines rare = *old.seen->lines;  // An item that now passes the filter also has users who had no row.
-    rare.keep_others([&](Side side, const std::string& id) { return side == Side::kUsers || model.item_ids.find(id); });
+    rare.keep_others([&](Side side, const std::string& id) {
+      if (side == Side::kUsers) return true;
+      const RowIndex item = model.item_ids.find(id).value_or(kNoRow);
+      return item < old.item_counts.size() ? old.item_counts[item] == 0 : item != kNoRow;
+    });
     model.user_ids = extended_ids(model.user_ids, rare.others.users, 0);
   }
   model.values_ignored = old.values_ignored;
@@ -388,8 +392,8 @@ Model learn_interactions(const Model& old, const UpdateData& data, ThreadPool& p
   DataSpec rules = entry_rules(old, std::nullopt);
   rules.half_life_seconds = history_rules(old, data.added).half_life_seconds;
   rules.has_amounts = may_hold_amounts(data.added.read_as);
-  rules.min_item_entries = old.config->data.min_count;
   KnownPairs known = stored_pairs(old, rules);
+  if (known.lines && !known.merged_until) rules.min_item_entries = old.config->data.min_count;
   std::tie(rules.min_value, rules.max_value) = std::tie(model.config->data.min_value, model.config->data.max_value);
   const bool uses_history =
       data.history != nullptr &&
@@ -400,8 +404,7 @@ Model learn_interactions(const Model& old, const UpdateData& data, ThreadPool& p
   const std::span<const float> earlier_values = uses_history                         ? data.history->values
                                                 : known.lines && !known.merged_until ? known.lines->by_user.rows.values
                                                                                      : known.trained.rows.values;
-  MergeSettings settings{model,     old.item_ids, rules, value_caps(model, earlier_values, data, log),
-                         known.end, data.name};
+  MergeSettings settings{model, rules, value_caps(model, earlier_values, data, log), known.end, data.name};
   if (uses_history) {
     settings.end = log_end_of_history(old, data.history).seconds;
     known = pairs_of_history(old, *data.history, lines, settings, pool);

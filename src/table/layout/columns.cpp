@@ -495,14 +495,17 @@ std::optional<ColumnAssignment> ColumnChooser::assign_by_elimination() const {
         most_cells_match(table_, column, is_time_of_day) || (has_attributes && is_determined_by(table_, column, known)))
       continue;
     const bool has_numbers = most_cells_match(table_, column, is_number);
-    const bool is_scale = has_numbers && distinct <= kLongestScale && !is_grouped_by(table_, column);
+    const bool has_kinds = distinct <= kLongestScale && !is_grouped_by(table_, column);
     const bool is_amount = distinct == 2 || is_name_of_counts(name(column)) || is_name_of_ratings(name(column)) ||
-                           has_listed_word(name(column), "price amount total cost");
+                           has_listed_word(name(column), "price amount total cost duration seconds minutes age year");
     if (places.time == kNoColumn && looks_like_time(column)) {
       if (table_.names.empty()) places.time = column;
-    } else if (known == kNoColumn && is_scale && places.value == kNoColumn) {
+    } else if (known == kNoColumn && !ids.empty() && has_numbers && has_kinds && places.value == kNoColumn) {
       places.value = column;
     } else if (may_hold_ids(table_, column) && !(has_numbers && is_amount)) {
+      // Categories and sessions are too doubtful to be chosen, and too likely to be ignored.
+      if (has_kinds || (places.user != kNoColumn && name_score(name(column), ColumnRole::kUser) > 0))
+        return std::nullopt;
       ids.push_back(column);
     } else if (known == kNoColumn && has_numbers) {
       return std::nullopt;

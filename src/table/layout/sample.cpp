@@ -25,12 +25,6 @@ std::string_view separator_hint(std::string_view line) noexcept {
   return is_hint ? line.substr(4) : std::string_view();
 }
 
-std::size_t most_common_field_count(std::span<const Fields> lines) {
-  std::map<std::size_t, std::size_t> seen;
-  for (const Fields& fields : lines) ++seen[fields.size()];
-  return std::ranges::max_element(seen, {}, [](const auto& entry) { return entry.second; })->first;
-}
-
 bool has_letter(const Fields& fields) {
   return std::ranges::any_of(fields, [](std::string_view field) {
     return std::ranges::any_of(
@@ -317,7 +311,7 @@ bool is_header(std::span<const Fields> lines) {
 // header. Such a line names groups of columns.
 std::size_t count_title_lines(std::span<const Fields> lines, const FirstLineTest& starts_table) {
   constexpr std::size_t kMost = 20;
-  const std::size_t columns = most_common_field_count(lines);
+  const std::size_t columns = count_fields(lines).modal;
   const auto has_columns = [&](const Fields& fields) {
     return fields.size() == columns || fields.size() + 1 == columns;
   };

@@ -164,6 +164,17 @@ class ObjectiveTest(ModelTest):
             self.train(*words, "--item-features", "items.csv", data="rare.csv" if "min" in words[1] else "train.csv")
             self.assertEqual(["i480" in self.scores(user) for user in ("u0", "u24")], [False, "min" not in words[1]])
 
+    def test_min_count_leaves_held_out_lines_alone(self):
+        lines = [f"u{user},i{(user + day) % 12},{1_700_000_000 + day * DAY}" for user in range(30) for day in range(5)]
+        lines += [f"u{user},late,{1_700_000_000 + 9 * DAY}" for user in range(10)]
+        self.write("timed.csv", "\n".join(["user,item,timestamp", *lines, ""]))
+        self.write("new.csv", f"user,item,timestamp\nu20,late,{1_700_000_000 + 10 * DAY}\nghost,fresh,\n")
+        self.run_well("train", "timed.csv", "--objective", "implicit", "--split", "2d", "--set", "data.min_count=3",
+                      "--out", "m")
+        self.run_well("update", "m", "new.csv", "--out", "m")
+        self.assertEqual((self.scratch / "m/seen_trained_items.bin").stat().st_size, 4 * 151)
+        self.assertNotIn("does not know", self.call("update", "m", "--remove-users", "ghost", "--out", "m").stderr)
+
     def test_updated_pairs_are_not_test_data(self):
         split = ("--split", 0.2, "--set", "model.rank=64")
         self.train(*split, data=self.data("old.csv", self.clicks[::2]))

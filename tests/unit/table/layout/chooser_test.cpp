@@ -94,6 +94,9 @@ TEST_F(Chooser, TakesTheOnlyColumnsThatMayHoldIds) {
   // Another column might hold the items, or the ratings.
   EXPECT_THAT(error_of_text(table("user,this,that,date,flag", "upodf")).message(),
               HasSubstr("cannot identify the item"));
+  for (const auto& [header, kinds] :
+       {std::pair("user,channel,date,price,flag", "urdnf"), {"user,session_id,date,price,flag", "uodnf"}})
+    EXPECT_THAT(error_of_text(table(header, kinds)).message(), HasSubstr("cannot identify the item"));
   EXPECT_THAT(error_of_text(table("a,b,c,d,e", "uprfd")).message(), HasSubstr("cannot identify the user"));
 }
 
