@@ -1,6 +1,8 @@
 // See input_lines.hpp.
 #include "data/input_lines.hpp"
 
+#include <memory>
+
 #include "data/build/split.hpp"
 
 namespace concerto {

@@ -12,7 +12,6 @@
 #include "cli/doctor/probe.hpp"
 #include "cluster/rendezvous/job_store.hpp"
 #include "comm/etcd/cluster.hpp"
-#include "load/reading_rules.hpp"
 #include "load/value_meaning.hpp"
 
 namespace concerto {

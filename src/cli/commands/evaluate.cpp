@@ -17,7 +17,6 @@
 #include "config/train_options.hpp"
 #include "load/entry_files.hpp"
 #include "load/model_files.hpp"
-#include "load/overlaps.hpp"
 #include "load/prepared_source.hpp"
 #include "machine/machine.hpp"
 #include "recommend/cold_rows.hpp"

@@ -21,7 +21,6 @@
 #include "load/entry_files.hpp"
 #include "load/model_files.hpp"
 #include "load/reading_rules.hpp"
-#include "load/training_data.hpp"
 #include "machine/memory.hpp"
 #include "model/adjustments.hpp"
 #include "model/losses.hpp"

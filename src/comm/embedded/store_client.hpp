@@ -14,7 +14,6 @@
 #include <mutex>
 #include <optional>
 #include <string>
-#include <utility>
 
 #include "comm/channel.hpp"
 #include "comm/embedded/wire.hpp"

@@ -107,7 +107,7 @@ std::string normalize_punctuation(std::string_view text) {
     for (std::size_t at = plain.find(from); at != std::string::npos; at = plain.find(from))
       plain.replace(at, from.size(), to);
   }
-  return plain.starts_with('(') && plain.ends_with(')') ? '-' + plain.substr(1, plain.size() - 2) : plain;
+  return data::with_plain_sign(plain);
 }
 
 bool is_currency(std::string_view unit) {
@@ -167,7 +167,7 @@ std::optional<Amount> parse_amount(std::string_view text) {
     return std::nullopt;
   }
   for (std::optional<double>* reading : {&amount.with_point, &amount.with_comma}) {
-    if (*reading && (before.find('-') != std::string_view::npos || after == "-")) *reading = -**reading;
+    if (*reading && before.find('-') != std::string_view::npos) *reading = -**reading;
   }
   return amount;
 }

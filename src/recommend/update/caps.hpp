@@ -3,7 +3,6 @@
 #pragma once
 
 #include <span>
-#include <vector>
 
 #include "data/outliers/extremes.hpp"
 #include "recommend/update/update.hpp"

@@ -22,13 +22,6 @@
 namespace concerto::data {
 namespace {
 
-/// Returns whether `text` has a digit and a sign as accounting programs write it: `-$1`, `1-`, `(1)` or U+2212.
-bool looks_negative(std::string_view text) {
-  return text.find_first_of("0123456789") != std::string_view::npos &&
-         (text.starts_with('-') || text.ends_with('-') || (text.starts_with('(') && text.ends_with(')')) ||
-          text.starts_with("\u2212"));
-}
-
 const char* skip_lines_hint(const TextLayout& layout) {
   return layout.read_as.is_frame ? R"(; drop such rows, or give the estimator settings={"data.missing": "skip"})"
                                  : kSkipMissingHint;
@@ -359,10 +352,13 @@ bool TextParser::take_value(unsigned field, float& value) {
     value = *flag ? 1.0F : 0.0F;
     return true;
   }
-  const ParsedFloat parsed = parse_value(text, rules_.layout.decimal_mark);
+  // Only values that may be returns get an accountant's sign. As a rating, "2-" may be a grade.
+  const std::string plain = with_plain_sign(std::string(text));
+  const ParsedFloat parsed = parse_value(rules_.missing_value ? plain : text, rules_.layout.decimal_mark);
   value = parsed.kind == NumberKind::kFinite ? parsed.value : rules_.missing_value.value_or(1.0F);
   // A return must not count as a purchase, even if values are optional.
-  if (parsed.kind == NumberKind::kNotANumber && looks_negative(text))
+  if (parsed.kind == NumberKind::kNotANumber && plain.starts_with('-') &&
+      text.find_first_of("0123456789") != std::string_view::npos)
     return reject_line(field + 1, quote(text) + " is not a number; write negative values as in -1234.5");
   // If values are optional, text such as "not rated" is acceptable. But if no header was detected, such text may belong
   // to an undetected header, so it is still checked unless it is a marker for a missing value.

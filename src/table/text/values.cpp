@@ -62,6 +62,12 @@ ParsedFloat parse_value(std::string_view text, DecimalMark mark) {
   return parse_float(with_point);
 }
 
+std::string with_plain_sign(std::string text) {
+  if (text.starts_with("\u2212")) return '-' + text.substr(3);
+  if (text.ends_with('-')) return '-' + text.substr(0, text.size() - 1);
+  return text.starts_with('(') && text.ends_with(')') ? '-' + text.substr(1, text.size() - 2) : text;
+}
+
 std::optional<bool> parse_boolean(std::string_view text) {
   const auto is = [text](std::string_view word) {
     return std::ranges::equal(text, word, [](char found, char wanted) { return (found | 0x20) == wanted; });

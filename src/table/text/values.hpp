@@ -32,6 +32,9 @@ enum class DecimalMark : std::uint8_t {
 /// Parses a number like `parse_float`, but with the given decimal mark.
 [[nodiscard]] ParsedFloat parse_value(std::string_view text, DecimalMark mark);
 
+/// Rewrites the negative numbers of accounting programs with a leading "-": `(1)`, `1-`, and those with U+2212.
+[[nodiscard]] std::string with_plain_sign(std::string text);
+
 /// Parses "true", "t", "yes" and "y" and their opposites, ignoring case. Returns nullopt for any other text.
 [[nodiscard]] std::optional<bool> parse_boolean(std::string_view text);
 [[nodiscard]] bool is_boolean(std::string_view text);

@@ -192,10 +192,12 @@ class ValuesTest(ProgramTest):
         self.table("times.csv", [(*row[:2], 16 * 10**8 + 1000 * row[2]) for row in ratings()], "user,item,rating")
         self.refuse(self.train("times.csv"), "looks like a timestamp", "--columns value=rating")
 
-    def test_an_unreadable_return_is_no_purchase(self):
-        for value in ("\u22121", "(1)", "1-", "-$1"):
-            self.table("sales.csv", [*ratings(), (1, 1, value)], "user,item,quantity")
-            self.refuse(self.train("sales.csv"), "write negative values as")
+    def test_a_return_is_no_purchase_however_it_is_written(self):
+        for value in ("\u22121", "(1)", "1-"):
+            self.table("sales.csv", [*ratings(), (1, 9999, 1), (1, 9999, value)], "user,item,quantity")
+            self.assertIn("dropped 2 interactions that are returns", self.train_well("sales.csv"))
+        self.table("sales.csv", [*ratings(), (1, 1, "-$1")], "user,item,quantity")
+        self.refuse(self.train("sales.csv"), "write negative values as")
 
     def test_inspect_reads_repeated_pairs_alike(self):
         self.table("ratings.csv", [(1, 10, 1, 200), (1, 10, 5, 100), (2, 10, 3, 50)])
