@@ -62,7 +62,7 @@ ParsedFloat parse_value(std::string_view text, DecimalMark mark) {
   return parse_float(with_point);
 }
 
-std::string with_plain_sign(std::string text) {
+std::string with_plain_sign(const std::string& text) {
   if (text.starts_with("\u2212")) return '-' + text.substr(3);
   if (text.ends_with('-')) return '-' + text.substr(0, text.size() - 1);
   return text.starts_with('(') && text.ends_with(')') ? '-' + text.substr(1, text.size() - 2) : text;

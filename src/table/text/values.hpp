@@ -33,7 +33,7 @@ enum class DecimalMark : std::uint8_t {
 [[nodiscard]] ParsedFloat parse_value(std::string_view text, DecimalMark mark);
 
 /// Rewrites the negative numbers of accounting programs with a leading "-": `(1)`, `1-`, and those with U+2212.
-[[nodiscard]] std::string with_plain_sign(std::string text);
+[[nodiscard]] std::string with_plain_sign(const std::string& text);
 
 /// Parses "true", "t", "yes" and "y" and their opposites, ignoring case. Returns nullopt for any other text.
 [[nodiscard]] std::optional<bool> parse_boolean(std::string_view text);
