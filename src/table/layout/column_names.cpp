@@ -204,7 +204,7 @@ bool has_listed_word(std::string_view name, std::string_view words) {
 }
 
 int basket_name_score(std::string_view name) {
-  return id_score(name, "order transaction invoice basket cart receipt bill ticket", "");
+  return id_score(name, "order transaction invoice basket cart receipt bill ticket visit", "");
 }
 
 int name_score(std::string_view name, ColumnRole role) {

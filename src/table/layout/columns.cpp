@@ -658,7 +658,7 @@ void ColumnChooser::choose_time_column() {
                                (has_listed_word(name(chosen), "created") && time_score(rival) >= kClearNameScore);
   if (lacks_dates || (is_doubtful && has_weaker_name)) {
     places_.time = rival;
-    places_.is_by_contents = !lacks_dates || places_.is_by_contents;
+    if (!lacks_dates) places_.is_by_contents = true;
   }
 }
 
@@ -687,7 +687,7 @@ void ColumnChooser::choose_value_column() {
     const bool is_extra = has_listed_word(name(column), "like likes purchased bought favorite favourite");
     return is_feedback_name(name(column)) && !is_extra && is_full_of(column, is_flag) && varies(column) ? 1 : 0;
   });
-  places_.is_by_contents = places_.is_by_contents || places_.value != kNoColumn;
+  if (places_.value != kNoColumn) places_.is_by_contents = true;
 }
 
 ColumnAssignment ColumnChooser::choose() && {

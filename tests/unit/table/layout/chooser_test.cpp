@@ -71,6 +71,7 @@ TEST_F(Chooser, WeighsNamesAndContents) {
       {"buyer-name,buyer-email,sku", "oup", {"buyer-email", "sku", "", ""}},
       {"Belegnr.,Kd-Nr.,Art.-Nr.,Lieferdatum,Bestelldatum", "nupdd", {"Kd-Nr.", "Art.-Nr.", "", "Bestelldatum"}},
       {"user,mid,rating,movie_title", "upro", {"user", "mid", "rating", ""}},
+      {"LocalID,PageID,VisitID,CatID,TopicID", "npsor", {"VisitID", "PageID", "", ""}},
   };
   for (const auto& [header, kinds, expected] : cases) {
     const ReadAs found = read_text(table(header, kinds)).read_as;
