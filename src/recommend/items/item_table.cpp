@@ -10,10 +10,10 @@
 
 #include "config/paths.hpp"
 #include "data/features/cells.hpp"
-#include "data/features/encoding.hpp"
 #include "data/features/long_rows.hpp"
 #include "data/features/words.hpp"
 #include "load/training_features.hpp"
+#include "model/feature_map.hpp"
 #include "table/bytes/encoding.hpp"
 
 namespace concerto {
