@@ -2,7 +2,6 @@
 #include "data/near_ids.hpp"
 
 #include <algorithm>
-#include <unordered_map>
 #include <unordered_set>
 
 #include <fmt/format.h>

@@ -53,8 +53,7 @@ ValueKind detect_value_kind(const Config& config) {
     variety.add(read_ratings(path, options, pool).values);
     return kind_of_values("", variety);
   }
-  const ReadAs read_as = recognize(path, options);
-  const ColumnNames& columns = read_as.columns;
+  const ColumnNames columns = recognize(path, options).columns;
   const bool lacks_column = columns.value.empty() && !columns.user.empty();
   if (lacks_column || data::is_name_of_counts(columns.value)) return ValueKind::kNone;
   const data::ValueVariety values = data::scan_values(path, options, config.compute.threads);

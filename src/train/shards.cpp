@@ -5,7 +5,6 @@
 #include <cmath>
 #include <iterator>
 #include <limits>
-#include <numeric>
 
 #include "base/check.hpp"
 #include "compute/sgd_order.hpp"

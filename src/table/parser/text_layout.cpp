@@ -426,7 +426,9 @@ std::vector<std::size_t> columns_to_sample(const Table& table, const ReadOptions
     const Content content = table.columns[k].content;
     const auto may_be = [&](const RoleSetting& role) {
       const std::string& setting = options.columns.*role.setting;
-      return is_digits(setting) || name_key(name) == name_key(setting) || name_score(name, role.role) > 0;
+      // Beside a "rating", a weaker name such as "review" is never chosen for the values.
+      const int least = role.role == ColumnRole::kValue && is_named(role) ? kKnownNameScore : 1;
+      return is_digits(setting) || name_key(name) == name_key(setting) || name_score(name, role.role) >= least;
     };
     const bool may_have_role =
         std::ranges::any_of(kRoles, may_be) || is_event_column_name(name) || name.find('.') != std::string::npos;

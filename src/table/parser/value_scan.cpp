@@ -64,7 +64,7 @@ bool ValueVariety::look_like_counts() const {
 }
 
 ValueVariety scan_values(const std::filesystem::path& path, ReadOptions options, unsigned threads) {
-  options.chunk_bytes = std::size_t{1} << 16U;
+  options.chunk_bytes = 65536;  // Small chunks let the scan end early.
   options.may_lack_values = true;
   options.missing_value = std::numeric_limits<float>::quiet_NaN();
   ThreadPool pool(threads);
