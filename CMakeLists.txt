@@ -1,5 +1,5 @@
 # The build of Concerto: a static library for each layer, the program, and, by option, tests, benchmarks and fuzzers.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 find_program(any_compiler NAMES c++ g++ clang++ NO_CACHE)
 if(NOT any_compiler AND NOT CMAKE_CXX_COMPILER AND NOT CMAKE_TOOLCHAIN_FILE AND NOT DEFINED ENV{CXX})
   message(FATAL_ERROR "There is no C++ compiler. scripts/install-dependencies installs one, and all other dependencies.")
@@ -21,9 +21,10 @@ set(CONCERTO_GLOO AUTO CACHE STRING "Connect workers through Gloo: ON, OFF, or A
 set(CONCERTO_CUDA AUTO CACHE STRING "Build the cuda backend: ON, OFF, or AUTO (where there is nvcc)")
 set(CONCERTO_CUDA_ARCHITECTURES "75-real;80-real;90-real;90-virtual" CACHE STRING "GPU architectures to compile for")
 
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)  # There are no modules, and the search for them would preprocess every source again.
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 if(NOT DEFINED CMAKE_POSITION_INDEPENDENT_CODE)
   set(CMAKE_POSITION_INDEPENDENT_CODE ON)  # the library can go into shared libraries of others
@@ -31,6 +32,7 @@ endif()
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 
 include(cmake/dependencies.cmake)
+include(cmake/cuda.cmake)
 include(cmake/layers.cmake)
 include(cmake/one_machine.cmake)
 include(cmake/arrow_module.cmake)

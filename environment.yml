@@ -4,11 +4,11 @@ name: concerto
 channels:
   - conda-forge
 dependencies:
-  # Tools. CUDA 12.4 and later accept this compiler.
-  - gxx=13
+  # Tools.
+  - gxx=16
   - binutils
   - sysroot_linux-64=2.28  # On Arm, this has no effect, and conda follows the machine's glibc.
-  - cmake>=3.25
+  - cmake>=4.4
   - make
   - ninja
   - pkg-config

@@ -53,14 +53,6 @@ target_link_libraries(bench_target_on_cpu PRIVATE concerto_flags concerto_train 
 
 # The benchmarks of the CUDA backend, which need nvcc.
 if(CMAKE_CUDA_COMPILER)
-  # As in kernels/cuda: a language and what is known of it belong to a folder.
-  set(CMAKE_CUDA_ARCHITECTURES ${CONCERTO_CUDA_ARCHITECTURES})
-  enable_language(CUDA)
-  find_package(CUDAToolkit REQUIRED)
-  set(CMAKE_CUDA20_STANDARD_COMPILE_OPTION "-std=c++20")
-  set(CMAKE_CUDA20_EXTENSION_COMPILE_OPTION "-std=c++20")
-  set(CMAKE_CUDA_STANDARD 20)
-  set(CMAKE_CUDA_RUNTIME_LIBRARY Static)
   file(GLOB cuda_bench CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/kernels/cuda/*.cpp
     ${CMAKE_CURRENT_SOURCE_DIR}/kernels/cuda/*.cu)
   list(REMOVE_ITEM cuda_bench ${CMAKE_CURRENT_SOURCE_DIR}/kernels/cuda/target_on_cpu.cpp)

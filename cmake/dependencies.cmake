@@ -1,5 +1,10 @@
 # Finds the libraries that the chosen parts of Concerto need, and reports all missing ones in one error. CUDA and Apache
-# Arrow are found in kernels/cuda and in arrow_module.cmake.
+# Arrow are found in cuda.cmake and arrow_module.cmake.
+
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16)
+  message(FATAL_ERROR "Concerto needs GCC 16 or later, but ${CMAKE_CXX_COMPILER} is GCC ${CMAKE_CXX_COMPILER_VERSION}. "
+    "Set CXX to a newer one, or see docs/installing.md. Then remove ${PROJECT_BINARY_DIR}, which remembers the compiler.")
+endif()
 
 # A compiler from conda has its own C library, so it must use its environment's libraries and not those of the system.
 cmake_path(SET compiler_prefix NORMALIZE "${CMAKE_CXX_COMPILER}/../..")
@@ -43,9 +48,6 @@ macro(concerto_require_header package folder header)
   concerto_require(${folder} ${package} ${header})
 endmacro()
 
-if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 12)
-  concerto_require(FALSE g++ "g++>=12 (found ${CMAKE_CXX_COMPILER_VERSION})")
-endif()
 concerto_require_package(libc6-dev Threads)
 concerto_require_package(libc6-dev Iconv)
 concerto_require_package(pkgconf PkgConfig)

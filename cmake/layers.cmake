@@ -20,8 +20,6 @@ target_compile_options(concerto_flags INTERFACE
   $<$<COMPILE_LANGUAGE:CXX>:-fno-semantic-interposition>
   # Programs are compiled like archives, whose precompiled headers they use.
   $<$<AND:$<COMPILE_LANGUAGE:CXX>,$<STREQUAL:$<TARGET_PROPERTY:TYPE>,EXECUTABLE>>:-fPIC>
-  # g++ 12 sees overlaps and lengths in "literal" + std::string that are not there (GCC bugs 105651, 105329)
-  $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-restrict;-Wno-stringop-overflow;-Wno-stringop-overread;-Wno-array-bounds>
   # g++ warns of Asio's fences under ThreadSanitizer, which does not see them.
   $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-tsan>
   $<$<AND:$<COMPILE_LANGUAGE:CXX>,$<BOOL:${CONCERTO_WARNINGS_AS_ERRORS}>>:-Werror>)

@@ -14,7 +14,7 @@ if(CONCERTO_HAS_LLD)
 endif()
 
 # With stacks on the heap the fibers of support/simt take six times as long. Reports, and suppressions, need names.
-find_program(symbolizer NAMES llvm-symbolizer-19 llvm-symbolizer)
+find_program(symbolizer NAMES llvm-symbolizer-22 llvm-symbolizer)
 set(sanitizer_settings ASAN_OPTIONS=detect_stack_use_after_return=0:external_symbolizer_path=${symbolizer}
   TSAN_OPTIONS=external_symbolizer_path=${symbolizer})
 

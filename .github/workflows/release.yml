@@ -32,7 +32,7 @@ jobs:
     container: debian:12
     timeout-minutes: 240
     steps:
-      - run: apt-get update && apt-get install -y bzip2 ca-certificates cmake dpkg-dev git ninja-build pkgconf python3-dev python3-venv
+      - run: apt-get update && apt-get install -y bzip2 ca-certificates dpkg-dev git ninja-build pkgconf python3-dev python3-venv
       - uses: actions/checkout@v4
       - uses: mamba-org/setup-micromamba@v2
         with:

@@ -1,31 +1,6 @@
 # The cuda backend, where there is nvcc; elsewhere a backend that says it is absent. A program built here runs on
 # machines without a GPU and without CUDA: cudart is linked in, cuBLAS is looked for when the backend is made.
-if(CONCERTO_CUDA STREQUAL "OFF")
-  unset(CMAKE_CUDA_COMPILER CACHE)  # which an earlier configuration may have found
-else()
-  include(CheckLanguage)
-  if(NOT CMAKE_CUDA_ARCHITECTURES)
-    set(CMAKE_CUDA_ARCHITECTURES ${CONCERTO_CUDA_ARCHITECTURES})
-  endif()
-  if(NOT CMAKE_CUDA_COMPILER)
-    unset(CMAKE_CUDA_COMPILER CACHE)  # nvcc may have been installed since the last search.
-  endif()
-  check_language(CUDA)
-  if(NOT CMAKE_CUDA_COMPILER AND CONCERTO_CUDA STREQUAL "ON")
-    message(FATAL_ERROR "CONCERTO_CUDA is ON, but nvcc was not found; add it to PATH, or set CUDACXX")
-  endif()
-endif()
-
 if(CMAKE_CUDA_COMPILER)
-  message(STATUS "cuda backend: ${CMAKE_CUDA_COMPILER}")
-  enable_language(CUDA)
-  find_package(CUDAToolkit REQUIRED)
-  # CMake 3.25 does not know CUDA's C++20.
-  set(CMAKE_CUDA20_STANDARD_COMPILE_OPTION "-std=c++20")
-  set(CMAKE_CUDA20_EXTENSION_COMPILE_OPTION "-std=c++20")
-  set(CMAKE_CUDA_STANDARD 20)
-  set(CMAKE_CUDA_RUNTIME_LIBRARY Static)
-
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.cpp ${CMAKE_CURRENT_SOURCE_DIR}/*.cu)
   list(REMOVE_ITEM sources ${CMAKE_CURRENT_SOURCE_DIR}/absent.cpp)
   add_library(concerto_kernels_cuda STATIC ${sources})

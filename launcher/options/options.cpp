@@ -94,7 +94,7 @@ std::string checked_rendezvous(std::string text) {
   const std::size_t colon = text.rfind(':');
   const auto port = colon == std::string::npos ? std::nullopt : whole_number(std::string_view(text).substr(colon + 1));
   constexpr std::uint32_t kMostPort = 65'535;
-  if (colon == 0 || !port || *port > kMostPort || text.find('/') != std::string::npos) {
+  if (colon == 0 || !port || *port > kMostPort || text.contains('/')) {
     throw Error(ErrorCode::kBadInput,
                 fmt::format("must be HOST:PORT or etcd://HOST:PORT[,HOST:PORT...], not '{}'", text), "--rendezvous");
   }

@@ -158,7 +158,7 @@ Descriptor moved_up(int low) {
 }  // namespace
 
 Result<std::string> find_program(const std::string& name, const std::string& search_path) {
-  if (name.find('/') != std::string::npos) {
+  if (name.contains('/')) {
     if (is_runnable_file(name)) return name;
     struct stat status {};
     if (::stat(name.c_str(), &status) != 0) {

@@ -24,7 +24,7 @@ NB_MODULE(_engine, module) {
     } catch (const Error& error) {
       const bool is_value = error.code() == ErrorCode::kBadInput || error.code() == ErrorCode::kUnsupported;
       // The name of a C++ function means nothing to a Python user, so it is left out of the message.
-      const bool names_function = error.where().find("::") != std::string::npos;
+      const bool names_function = error.where().contains("::");
       const nb::handle other = error.code() == ErrorCode::kOutOfMemory ? PyExc_MemoryError : PyExc_RuntimeError;
       const nb::bytes text(names_function ? error.message().c_str() : error.what());
       const nb::object make = nb::module_::import_("concerto_mf._messages").attr("exception");

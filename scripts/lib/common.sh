@@ -24,6 +24,12 @@ processors() { nproc 2>/dev/null || echo 1; }
 now() { date +%s.%3N; }
 elapsed_since() { awk -v begin="$1" -v end="$(now)" 'BEGIN { printf "%.1f", end - begin }'; }
 
+# Runs pip, which may be only Debian's python3-pip-whl.
+run_pip() {
+  local wheels=(/usr/share/python-wheels/pip-*.whl)
+  if python3 -m pip --version >/dev/null 2>&1; then python3 -m pip "$@"; else python3 "${wheels[-1]}/pip" "$@"; fi
+}
+
 has_nvcc() { command -v "${CUDACXX:-nvcc}" >/dev/null; }
 
 # Prints the version of nvcc, such as 12.9, or nothing if there is none.
@@ -32,11 +38,13 @@ nvcc_release() { "${CUDACXX:-nvcc}" --version 2>/dev/null | sed -nE 's/.*release
 # Whether the active conda environment is one of environment.yml.
 uses_conda() { [ -n "${CONDA_PREFIX:-}" ] && [ -x "$CONDA_PREFIX/bin/g++" ] && [ -d "$CONDA_PREFIX/include/hwy" ]; }
 
-# Once scripts/install-dependencies has created build/environment, all scripts use its compiler and tools.
+# All scripts use the compiler and the tools that scripts/install-dependencies has put into the folder build.
 activate_environment() {
-  local prefix
-  prefix=$(concerto_root)/build/environment
-  [ ! -e "$prefix/environment.yml" ] || export CONDA_PREFIX=$prefix PATH=$prefix/bin:$PATH
+  local build
+  build=$(concerto_root)/build
+  [ ! -e "$build/toolchain/bin/cmake" ] || export PATH=$build/toolchain/bin:$PATH
+  [ ! -e "$build/cuda/bin/nvcc" ] || export CUDACXX=${CUDACXX:-$build/cuda/bin/nvcc}
+  [ ! -e "$build/environment/environment.yml" ] || export CONDA_PREFIX=$build/environment PATH=$build/environment/bin:$PATH
   ! uses_conda || export CXX=$CONDA_PREFIX/bin/g++
 }
 activate_environment

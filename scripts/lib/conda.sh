@@ -19,7 +19,7 @@ provide_conda_program() {
   export PATH=$PATH:$folder/bin
   ! conda_program >/dev/null || return 0
   say "installing micromamba in build/micromamba"
-  python3 -m pip install --quiet --upgrade --target "$folder/client" 'py-rattler==0.30.*' ||
+  run_pip install --quiet --upgrade --target "$folder/client" 'py-rattler==0.30.*' ||
     die "this needs pip, or one of conda, mamba and micromamba"
   PYTHONPATH=$folder/client python3 - "$folder" <<'END'
 import asyncio, sys, rattler
@@ -72,14 +72,43 @@ install_environment() {
   fi
 }
 
-# Adds nvcc, cuBLAS and NCCL to the environment in use, unless there is an nvcc that accepts its compiler. Most drivers
-# can run CUDA 12.
+# Whether the compiler and CMake in use are recent enough. CMakeLists.txt and cmake/dependencies.cmake ask for the same.
+has_toolchain() {
+  local gcc cmake
+  gcc=$("${CXX:-g++}" -dumpversion 2>/dev/null) && cmake=$(cmake --version 2>/dev/null | sed -n '1s/.* //p') &&
+    [ "${gcc%%.*}" -ge 16 ] && printf '%s\n' 4.4 "$cmake" | sort --version-sort --check=quiet
+}
+
+# Installs GCC and CMake in build/toolchain, for use with the system's C library and the packages of apt.
+install_toolchain() {
+  local folder name compiler
+  folder=$(concerto_root)/build/toolchain
+  provide_conda_program
+  say "installing GCC 16 and CMake from conda-forge in build/toolchain, because this system's are older"
+  rm -rf "$folder"
+  run_conda create "$folder/gcc" "gxx_impl_linux-$(uname -m | sed s/x86_64/64/)=16"
+  run_conda create "$folder/cmake" 'cmake>=4.4'
+  mkdir "$folder/bin"
+  for name in cc c++ gcc g++; do
+    compiler=("$folder"/gcc/bin/*-linux-gnu-"$name")
+    printf '#!/usr/bin/env bash\nexec %q --sysroot=/ "$@"\n' "${compiler[0]}" >"$folder/bin/$name"
+    chmod +x "$folder/bin/$name"
+  done
+  ln -s "$folder"/cmake/bin/{cmake,cpack,ctest} "$folder/bin"
+  rm -f "$folder"/../*/CMakeCache.txt  # They name the compiler that was found before.
+}
+
+# With a conda environment in use, installs nvcc, cuBLAS and NCCL, unless there is an nvcc that accepts one of the
+# compilers. Most drivers can run CUDA 12. Its nvcc needs an older g++, so these two go to build/cuda.
 install_cuda_in_environment() {
   uses_conda || return 0
-  [[ ! $(nvcc_release) =~ ^(12\.[4-9]|1[3-9]) ]] || return 0
-  say "installing the CUDA toolkit from conda-forge in $CONDA_PREFIX (a download of about 1 GB)"
-  run_conda install "$CONDA_PREFIX" cuda-version=12.9 cuda-nvcc libcublas-dev nccl
-  export CUDACXX=$CONDA_PREFIX/bin/nvcc
+  local root
+  root=$(concerto_root)
+  if has_nvcc && "$root/scripts/lib/cuda_host_compiler" "${CUDACXX:-nvcc}" "$CXX" >/dev/null 2>&1; then return 0; fi
+  say "installing the CUDA toolkit from conda-forge in build/cuda (a download of about 1 GB)"
+  run_conda create "$root/build/cuda" cuda-version=12.9 cuda-nvcc libcublas-dev gxx=14 sysroot_linux-64=2.28
+  run_conda install "$CONDA_PREFIX" cuda-version=12.9 cuda-cudart libcublas nccl  # Programs load them from here.
+  export CUDACXX=$root/build/cuda/bin/nvcc
 }
 
 # Installs a program for link_tool.

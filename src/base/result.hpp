@@ -32,7 +32,7 @@ struct Failure {
   bool is_revoked = false;  ///< True if the built-in store refused the call because the caller's access is revoked.
 };
 
-/// A value or a Failure. Like std::expected, which g++ 12 does not have.
+/// A value or a Failure. Unlike with std::expected, a Failure converts to it, and a wrong access ends the process.
 template <class T>
 class [[nodiscard]] Result {
  public:

@@ -11,8 +11,7 @@ namespace concerto {
 [[nodiscard]] inline std::string shell_quote(const std::string& text) {
   const auto is_plain = [](char character) {
     return (character >= 'a' && character <= 'z') || (character >= 'A' && character <= 'Z') ||
-           (character >= '0' && character <= '9') ||
-           std::string_view("/._-+=,@%").find(character) != std::string_view::npos;
+           (character >= '0' && character <= '9') || std::string_view("/._-+=,@%").contains(character);
   };
   if (!text.empty() && std::ranges::all_of(text, is_plain)) return text;
   std::string word = "'";

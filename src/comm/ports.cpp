@@ -31,7 +31,7 @@ std::optional<PortRange> parse_port_range(std::string_view text) {
 }
 
 std::string host_and_port(const std::string& host, std::uint32_t port) {
-  return host.find(':') == std::string::npos ? fmt::format("{}:{}", host, port) : fmt::format("[{}]:{}", host, port);
+  return host.contains(':') ? fmt::format("[{}]:{}", host, port) : fmt::format("{}:{}", host, port);
 }
 
 ReservedPort::ReservedPort(const std::string& address, const std::optional<PortRange>& range) {

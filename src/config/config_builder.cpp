@@ -82,7 +82,7 @@ ConfigBuilder::ConfigBuilder(Config config, Config defaults) {
 
 void ConfigBuilder::add(const Entry& entry) {
   if (is_known_table(entry)) {
-    if (entry.name.find('.') != std::string::npos) places_.insert_or_assign(entry.name, entry.where);
+    if (entry.name.contains('.')) places_.insert_or_assign(entry.name, entry.where);
     return;
   }
   remove(entry.name);
@@ -94,7 +94,7 @@ void ConfigBuilder::add(const Entry& entry) {
 void ConfigBuilder::add_with_table(const Entry& entry) {
   add(entry);
   const std::string parent(table_of(entry.name));
-  if (parent.find('.') != std::string::npos) places_.try_emplace(parent, entry.where);
+  if (parent.contains('.')) places_.try_emplace(parent, entry.where);
 }
 
 void ConfigBuilder::reset(const std::string& name, const std::string& where) {

@@ -34,7 +34,7 @@ std::uint64_t entries_in_line(std::string_view line) {
 
 /// Counts the interactions in the complete lines of `text`. Lines may also end in a lone carriage return.
 std::uint64_t count_entries_in_text(std::string_view text) {
-  const char line_end = text.find('\n') == std::string_view::npos ? '\r' : '\n';
+  const char line_end = text.contains('\n') ? '\n' : '\r';
   std::uint64_t entries = 0;
   for (std::size_t size = text.find(line_end); size != std::string_view::npos; size = text.find(line_end)) {
     entries += entries_in_line(text.substr(0, size));

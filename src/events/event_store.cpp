@@ -46,8 +46,7 @@ bool has_upgraded_schema(Database& database) {
 
 std::unique_ptr<Database> open_database(const std::string& address, bool may_create) {
   if (is_postgres_url(address)) return open_postgres(address);
-  if (address.find("://") == std::string::npos && address.find("password=") == std::string::npos)
-    return open_sqlite(address, may_create);
+  if (!address.contains("://") && !address.contains("password=")) return open_sqlite(address, may_create);
   throw Error(ErrorCode::kBadInput, "must be the path of a local SQLite file, or a URL that begins with postgresql://",
               "event store");
 }

@@ -270,7 +270,7 @@ tcp::endpoint resolve_listen_address(asio::io_context& io, const std::string& ad
   if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
   const bool is_port = !port.empty() && port.size() <= 5 && port.find_first_not_of("0123456789") == std::string::npos &&
                        std::stoul(port) <= 65'535;
-  if (host.empty() || !is_port || host.find('/') != std::string::npos) {
+  if (host.empty() || !is_port || host.contains('/')) {
     throw Error(ErrorCode::kBadInput, "must be HOST:PORT, such as 127.0.0.1:8080", option);
   }
   SocketError error;

@@ -234,7 +234,7 @@ class Service final : public HttpHandler {
     call.route = route;
     if (route->privilege == Privilege::kWriteEvents && options_.events == nullptr)
       throw Refusal(404, "read_only", "this server only reads; start it with --event-store STORE to accept writes");
-    if (fmt::format(" {},", route->methods).find(' ' + request.method + ',') == std::string::npos)
+    if (!fmt::format(" {},", route->methods).contains(' ' + request.method + ','))
       throw Refusal(405, "bad_method", fmt::format("method not allowed; use {}", route->methods));
     if (!route->privilege) return;
     call.client = authorize(call, *route->privilege);

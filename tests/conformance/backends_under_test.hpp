@@ -83,14 +83,14 @@ inline Outcome run_on(const BackendCase& which, const Computation& compute) {
 }
 
 /// The reference's outcome, computed once for each key in the life of the program.
-inline const Outcome& reference_outcome(const std::string& key, const Computation& compute) {
+inline Outcome reference_outcome(const std::string& key, const Computation& compute) {
   static std::map<std::string, Outcome> known;
   const auto found = known.find(key);
   if (found != known.end()) return found->second;
   return known.emplace(key, compute(*make_reference_backend())).first->second;
 }
 /// That of a reference which rounds what the case's backend rounds.
-inline const Outcome& reference_outcome(const BackendCase& which, const std::string& key, const Computation& compute) {
+inline Outcome reference_outcome(const BackendCase& which, const std::string& key, const Computation& compute) {
   if (!which.gathers_bf16) return reference_outcome(key, compute);
   return reference_outcome(key + "/bf16", [&](Backend& reference) {
     RoundedGathers rounded(reference);

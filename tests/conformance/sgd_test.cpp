@@ -12,7 +12,7 @@ SgdLimits limits_of(const BackendCase& which) {
 }
 
 /// The outcome of a reference backend that cuts into as many blocks, computed once for each key and limits.
-const Outcome& reference_outcome(const SgdLimits& limits, const std::string& key, const Computation& compute) {
+Outcome reference_outcome(const SgdLimits& limits, const std::string& key, const Computation& compute) {
   const std::string cut = std::to_string(limits.entries_per_block) + "/" + std::to_string(limits.few_blocks_per_side) +
                           "/" + std::to_string(limits.min_block_entries) + "/" +
                           std::to_string(limits.max_blocks_per_side);

@@ -24,7 +24,7 @@ void check_query(Query::Kind kind, std::string_view parameters, std::string_view
   const Query query = parse_query(kind, parameters, body, kMostList);
   must(query.subqueries.size() <= kMostList && query.users.size() <= kMostList && query.items.size() <= kMostList);
   must(kind == Query::Kind::kFactors || query.is_batch || query.subqueries.size() == 1);
-  must(to_string(query.level).find('/') == std::string::npos);  // a version is no path
+  must(!to_string(query.level).contains('/'));  // a version is no path
   for (const Subquery& ask : query.subqueries) {
     must(ask.top >= 1 && (ask.id || ask.history || ask.recent || ask.features) &&
          (kind != Query::Kind::kScore || ask.items));
@@ -39,7 +39,7 @@ void check_write(std::string_view body) try {
   for (const concerto::StoredEvent& event :
        parse_interactions("", body, kMostList, catalog, 1'800'000'000'000'000).write.events)
     must(!event.user.empty() && !event.item.empty() && event.time > 0 &&
-         (event.user + event.item + event.type + event.key).find('\0') == std::string::npos);
+         !(event.user + event.item + event.type + event.key).contains('\0'));
 } catch (const Refusal& refusal) {
   must(refusal.status() == 400 || refusal.status() == 422);
 }

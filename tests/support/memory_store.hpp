@@ -35,7 +35,7 @@ class MemoryStore final : public ObjectStore {
     for (auto at = objects.lower_bound(std::max(prefix, page)); at != objects.end() && at->first.starts_with(prefix);
          ++at) {
       std::string name = at->first.substr(prefix.size());
-      if (!is_recursive && name.find('/') != std::string::npos) name.resize(name.find('/') + 1);
+      if (!is_recursive && name.contains('/')) name.resize(name.find('/') + 1);
       if (!listed.entries.empty() && listed.entries.back().name == name) continue;
       if (listed.entries.size() == page_size) return {listed.entries, at->first};
       listed.entries.push_back({name, Kind::kFile, at->second.size(), written_ns_[at->first], tag_of(at->first)});

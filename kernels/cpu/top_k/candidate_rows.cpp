@@ -180,8 +180,8 @@ CandidateRows::CandidateRows(std::span<const float> values, std::uint32_t rank)
       stride_(rank),
       is_table_(false),
       first_copied_(rows_ - std::min(rows_, static_cast<RowIndex>((width() - 1) / rank))),
-      copied_(values.begin() + static_cast<std::ptrdiff_t>(first_copied_ * stride_), values.end()) {
-  copied_.resize(copied_.size() + width());
+      copied_(values.size() - first_copied_ * stride_ + width()) {
+  std::ranges::copy(values.subspan(first_copied_ * stride_), copied_.begin());
 }
 
 const float* CandidateRows::scaled_row(RowIndex r, const ScoreAdjustments& terms, AlignedVector<float>& room) const {

@@ -164,7 +164,8 @@ void CudaBackend::solve_slice_batch(const SubspaceStep& step, RowRange rows, std
   const auto& fixed = buffer_as<TableBuffer>(step.fixed);
   auto& target = buffer_as<TableBuffer>(step.target);
   const GramBuffer* gram = step.objective.is_implicit() ? &buffer_as<GramBuffer>(step.gram) : nullptr;
-  const DeviceRowPlan& plan = row_plan(pool_, stream_, ratings, step.objective, {&rows, 1}, {0, kSegmentEntries});
+  const PlanLimits limits{0, kSegmentEntries};
+  const DeviceRowPlan& plan = row_plan(pool_, stream_, ratings, step.objective, {&rows, 1}, limits);
   SystemArguments a = system_arguments(pool_, stream_, ratings, fixed, gram, target, step.objective);
   const bool is_bf16 = !fixed.shadow.empty();
   const std::uint32_t rank = a.width;

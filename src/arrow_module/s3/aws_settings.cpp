@@ -61,7 +61,7 @@ Sections read_sections(const std::string& file) {
     // NOLINTNEXTLINE(clang-analyzer-core.CallAndMessage): a parent exists only within a section.
     if (is_nested && !(*section)[parent].empty()) {
       (*section)[parent] += ' ' + text;
-    } else if (text.starts_with('[') && text.find(']') != std::string::npos) {
+    } else if (text.starts_with('[') && text.contains(']')) {
       section = &sections[section_name(text)];
       parent.clear();
     } else if (section == nullptr || sign == std::string::npos ||

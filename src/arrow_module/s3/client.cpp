@@ -77,7 +77,7 @@ std::string url_of_service(const std::string& service, const AwsSettings& settin
     url = service + (is_fips_name ? "-fips." : ".") + settings.region +
           (settings.region.starts_with("cn-") ? ".amazonaws.com.cn" : ".amazonaws.com");
   }
-  return (url.find("://") == std::string::npos ? "https://" : "") + url;
+  return (url.contains("://") ? "" : "https://") + url;
 }
 
 std::string request_url(const Request& request, const std::string& bucket, const AwsSettings& settings) {

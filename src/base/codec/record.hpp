@@ -96,7 +96,7 @@ class RecordEncoder {
       static_assert(std::is_trivially_copyable_v<T>);
       to_end(std::span(&field, 1));
     } else if constexpr (std::is_enum_v<T>) {
-      write_field(static_cast<std::underlying_type_t<T>>(field));
+      write_field(std::to_underlying(field));
     } else {
       to_end(std::to_string(field) + ' ');
     }

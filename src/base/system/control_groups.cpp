@@ -20,7 +20,7 @@ namespace {
 
 /// Returns whether a comma-separated `list`, such as "cpu,cpuacct", contains `controller`.
 bool lists_controller(const std::string& list, std::string_view controller) {
-  return ("," + list + ",").find("," + std::string(controller) + ",") != std::string::npos;
+  return ("," + list + ",").contains("," + std::string(controller) + ",");
 }
 
 struct GroupMembership {
@@ -65,7 +65,7 @@ struct GroupMount {
 /// Parses a mountinfo line of the form "ID PARENT DEVICE TOP POINT OPTIONS... - TYPE SOURCE OPTIONS". Returns nothing
 /// unless it mounts the requested cgroup hierarchy.
 std::optional<GroupMount> parse_group_mount(const std::string& line, std::string_view controller, bool is_unified) {
-  if (line.find(is_unified ? " - cgroup2 " : " - cgroup ") == std::string::npos) return std::nullopt;
+  if (!line.contains(is_unified ? " - cgroup2 " : " - cgroup ")) return std::nullopt;
   if (!is_unified && !lists_controller(line.substr(line.rfind(' ') + 1), controller)) return std::nullopt;
   std::istringstream fields(line);
   std::string skipped, top, point;

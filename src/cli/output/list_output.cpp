@@ -46,7 +46,7 @@ std::optional<ListFormat> format_of_name(const std::string& path, ListFormat oth
 /// Whether a spreadsheet that opens a CSV file takes this field for a formula. A negative number is not a formula.
 bool is_formula(std::string_view field) {
   field.remove_prefix(std::min(field.find_first_not_of(" \t\r\n"), field.size()));
-  if (field.size() < 2 || std::string_view("=+-@").find(field.front()) == std::string_view::npos) return false;
+  if (field.size() < 2 || !std::string_view("=+-@").contains(field.front())) return false;
   if (field.front() != '-' || std::isalpha(static_cast<unsigned char>(field[1])) != 0) return true;
   double number = 0.0;
   const char* const end = field.data() + field.size();

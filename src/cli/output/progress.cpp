@@ -100,13 +100,12 @@ class Progress {
     add("time", duration_text(record.seconds), 10);
     if (record.loss) add("loss", fmt::format("{:.6g}", *record.loss), 11);
     for (const auto& [name, value] : record.test) {
-      const bool is_sampled = record.ranked_one_in > 1 && name.find('@') != std::string::npos;
+      const bool is_sampled = record.ranked_one_in > 1 && name.contains('@');
       add(name, fmt::format("{}{:.4f}", is_sampled ? "~" : "", value), 7);
     }
     for (const auto& [name, value] : record.validation) add("valid " + name, fmt::format("{:.4f}", value), 7);
     if (!header_.starts_with(header)) {
-      if (row.find('~') != std::string::npos)
-        console_.log.info(fmt::format("~ marks a value for 1 in {} users", record.ranked_one_in));
+      if (row.contains('~')) console_.log.info(fmt::format("~ marks a value for 1 in {} users", record.ranked_one_in));
       console_.err << (header_ = header) << '\n';
     }
     console_.err << row << (record.last_epoch > record.epoch ? "  converged\n" : "\n") << std::flush;

@@ -97,7 +97,7 @@ std::map<std::uint32_t, Resumption> MembershipLog::resumptions() const {
   if (auto listing = group_.setup().meeting_place.store().list(kDetailsOfRanks)) {
     std::ranges::sort(listing.value().entries, {}, &StoreEntry::created);
     for (const StoreEntry& entry : listing.value().entries) {
-      if (entry.key.find(kResumptions) == std::string::npos) continue;
+      if (!entry.key.contains(kResumptions)) continue;
       RecordDecoder record(entry.value);
       std::uint32_t epoch = 0;
       Resumption one;

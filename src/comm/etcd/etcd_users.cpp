@@ -41,7 +41,7 @@ void add_etcd_user(const EtcdConfig& admin, const EtcdUser& user, const std::str
   const auto call = [&](std::string_view what, const std::string& body) {
     const auto answer = cluster.call(fmt::format("/v3/auth/{}", what), body, StoreDeadline(cluster.call_limit()),
                                      etcd::Repeat::kSafe, what);
-    if (answer || answer.failure().message.find("already exists") != std::string::npos) return answer.ok();
+    if (answer || answer.failure().message.contains("already exists")) return answer.ok();
     const bool is_refused = answer.failure().kind == FailureKind::kRefused;
     throw Error(is_refused ? ErrorCode::kBadInput : ErrorCode::kIo,
                 answer.failure().message +

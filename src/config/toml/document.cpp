@@ -174,7 +174,7 @@ std::string override_place(std::string_view text) {
 
 std::string override_name(const std::string& text) {
   const std::string_view name = trimmed(std::string_view(text).substr(0, text.find('=')));
-  if (text.find('=') == std::string::npos || name.empty()) {
+  if (!text.contains('=') || name.empty()) {
     throw Error(ErrorCode::kBadInput, "expected table.key=value, such as model.rank=128", override_place(text));
   }
   return one_line(name);

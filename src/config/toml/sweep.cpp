@@ -117,7 +117,7 @@ class Reader {
 
  private:
   static void check_setting(const std::string& setting, const std::string& where) {
-    if (setting.find('=') == std::string::npos) {
+    if (!setting.contains('=')) {
       fail(where,
            fmt::format("a setting must have the form table.key=value, not {}", config::format_config_value(setting)));
     }

@@ -114,8 +114,7 @@ bool is_currency(std::string_view unit) {
   // The last two entries are incomplete UTF-8 sequences. They match the currency symbols from U+20A0 on and the
   // full-width symbols.
   constexpr auto kSigns = std::to_array<std::string_view>({"$", "\u00a3", "\u00a5", "\u0e3f", "\xe2\x82", "\xef\xbf"});
-  return std::ranges::any_of(kSigns,
-                             [unit](std::string_view sign) { return unit.find(sign) != std::string_view::npos; }) ||
+  return std::ranges::any_of(kSigns, [unit](std::string_view sign) { return unit.contains(sign); }) ||
          is_in_word_list(
              unit,
              "usd eur gbp chf jpy cny rmb inr cad aud nzd sek nok dkk isk pln czk huf ron rub uah try brl mxn ars clp "
@@ -128,7 +127,7 @@ bool may_be_same_currency(std::string_view one, std::string_view other) {
       {"$ us$ usd", "$ cad", "$ aud", "r$ brl", "\u20ac eur", "\u00a3 gbp", "\u00a5 jpy", "\u00a5 cny rmb",
        "\u20b9 rs inr", "kr sek", "kr nok", "kr dkk", "fr chf", "z\u0142 pln"});
   if (one.size() < other.size()) std::swap(one, other);
-  return one == other || (one.size() > 3 && one.find(other) != std::string_view::npos) ||
+  return one == other || (one.size() > 3 && one.contains(other)) ||
          std::ranges::any_of(kSpellings, [&](std::string_view names) {
            return is_in_word_list(one, names) && is_in_word_list(other, names);
          });
@@ -136,7 +135,7 @@ bool may_be_same_currency(std::string_view one, std::string_view other) {
 
 std::string normalize_unit(std::string_view text) {
   std::string key = data::in_lower_case(text);
-  std::erase_if(key, [](char letter) { return std::string_view(" .+-").find(letter) != std::string_view::npos; });
+  std::erase_if(key, [](char letter) { return std::string_view(" .+-").contains(letter); });
   if (key.size() > 2 && key.ends_with('s') && !is_currency(key)) key.pop_back();
   return key;
 }
@@ -146,7 +145,7 @@ std::string normalize_unit(std::string_view text) {
 std::optional<Amount> parse_amount(std::string_view text) {
   constexpr std::size_t kLongest = 64;
   if (const auto number = parse_plain_amount(text); number && !data::has_grouping_point(text))
-    return Amount{number, text.find('.') == std::string_view::npos ? number : std::nullopt};
+    return Amount{number, text.contains('.') ? std::nullopt : number};
   if (text.size() > kLongest) return std::nullopt;
   const std::string plain = normalize_punctuation(text);
   text = plain;
@@ -167,7 +166,7 @@ std::optional<Amount> parse_amount(std::string_view text) {
     return std::nullopt;
   }
   for (std::optional<double>* reading : {&amount.with_point, &amount.with_comma}) {
-    if (*reading && before.find('-') != std::string_view::npos) *reading = -**reading;
+    if (*reading && before.contains('-')) *reading = -**reading;
   }
   return amount;
 }

@@ -87,7 +87,7 @@ class ColumnSurvey {
     if (has_numbers && !is_named_like_a_code(name_)) return FeatureRole::kNumber;
     if (embedding_length(true) > 0) return FeatureRole::kEmbedding;
     const bool is_varied = 2 * texts_.size() > cells_;
-    const auto is_link = [](std::string_view text) { return text.substr(0, 10).find("://") != std::string_view::npos; };
+    const auto is_link = [](std::string_view text) { return text.substr(0, 10).contains("://"); };
     if (!has_few_values() && 10 * texts_.size() > cells_ && fraction_matching(is_link) > 0.5)
       return FeatureRole::kIgnore;
     // Only items get the text role automatically, because free text about users is mostly names and addresses.
@@ -97,9 +97,8 @@ class ColumnSurvey {
     const bool is_bracketed = fraction_matching([this](auto text) { return is_bracket_list(text); }) > 0.1;
     if (may_be_text && is_varied && is_bracketed && fraction_with_words(5) > 0.5) return FeatureRole::kText;
     const bool has_words = may_be_text && !is_bracketed && fraction_with_words(is_title || is_varied ? 2 : 6) > 0.3;
-    const auto has_markup = [](std::string_view text) { return text.find("</") != std::string_view::npos; };
-    const bool is_path =
-        fraction_matching([](std::string_view text) { return text.find(" > ") != std::string_view::npos; }) > 0.5;
+    const auto has_markup = [](std::string_view text) { return text.contains("</"); };
+    const bool is_path = fraction_matching([](std::string_view text) { return text.contains(" > "); }) > 0.5;
     if (has_words && !is_path && (is_title || fraction_matching(has_markup) > 0.1)) return FeatureRole::kText;
     if (is_bracketed || detect_separator(false) != ' ' || name_.ends_with(":token_seq")) return FeatureRole::kList;
     if (has_words) return FeatureRole::kText;
@@ -152,8 +151,7 @@ class ColumnSurvey {
       return std::ranges::count(text, ' ') > 3 * (1 + std::ranges::count(text, ',') + std::ranges::count(text, ';'));
     };
     for (const char mark : std::string_view(fraction_matching(is_sentence) > 0.5 ? "|>" : is_list ? "|>;,/" : "|>;,")) {
-      const double with_mark =
-          fraction_matching([mark](std::string_view text) { return text.find(mark) != std::string_view::npos; });
+      const double with_mark = fraction_matching([mark](std::string_view text) { return text.contains(mark); });
       if (with_mark < (mark == '|' ? 0.01 : 0.1)) continue;
       if (mark == '|' && with_mark >= 0.5) return mark;
       std::uint64_t elements = 0;

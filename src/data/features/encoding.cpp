@@ -76,10 +76,12 @@ class TextEncoder {
 
   bool add_token(std::string_view text) {
     const std::string_view token = category_token(text, scratch_);
-    std::optional<std::uint64_t> feature = encoding_.tokens.find(token);
-    if (encoding_.tokens.size() == 0 && data::is_digits(token)) feature = data::digits_value(token);
-    if (!feature || *feature >= encoding_.weights.size()) return false;
-    append_feature(*feature, 1.0F);
+    const bool is_number = encoding_.tokens.size() == 0 && data::is_digits(token);
+    const std::size_t count = encoding_.weights.size();
+    const std::uint64_t feature =
+        is_number ? data::digits_value(token).value_or(count) : encoding_.tokens.find(token).value_or(count);
+    if (feature >= count) return false;
+    append_feature(feature, 1.0F);
     return true;
   }
 

@@ -55,7 +55,7 @@ bool is_id_heading(std::string_view text) {
 bool has_spaced_ids(const IdMap& ids) {
   constexpr RowIndex kSampledIds = 10'000;
   for (RowIndex row = 0; ids.kind() == IdKind::kLabel && row < std::min(ids.size(), kSampledIds); ++row) {
-    if (ids.text(row).find(' ') != std::string::npos) return true;
+    if (ids.text(row).contains(' ')) return true;
   }
   return false;
 }

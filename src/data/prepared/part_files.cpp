@@ -36,7 +36,7 @@ std::string encode_parts(const PartTable& table) {
 PartTable decode_parts(std::span<const std::byte> bytes, const std::string& where) {
   PartTable table = kPartTableCodec.decode_or_throw(bytes, where);
   for (const FileRange& range : table.ranges) {
-    const bool has_plain_names = (range.whole + range.name).find('/') == std::string::npos;
+    const bool has_plain_names = !(range.whole + range.name).contains('/');
     if (range.part >= table.homes.size() || !has_plain_names)
       throw Error(ErrorCode::kCorrupt, "file is corrupt: it names an invalid part", where);
   }

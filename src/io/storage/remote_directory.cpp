@@ -52,7 +52,7 @@ std::optional<DirectoryPointer> read_pointer(const Location& directory) {
   const std::string_view current = std::string_view(text).substr(0, end);
   const std::string_view below = current.substr(current.starts_with("../") ? 3 : 0);
   const bool is_sound = std::ranges::count(text, '\n') == 2 && text.ends_with('\n') && !below.empty() &&
-                        !below.starts_with('/') && below != "." && below.find("..") == std::string_view::npos;
+                        !below.starts_with('/') && below != "." && !below.contains("..");
   if (!is_sound) throw Error(ErrorCode::kCorrupt, "the pointer is damaged; remove it and write again", file.string());
   return DirectoryPointer{std::string(current), text.substr(end + 1, text.size() - end - 2)};
 }

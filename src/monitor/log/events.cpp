@@ -92,7 +92,7 @@ std::string format_notice(const Error& error) {
 }
 
 bool is_error_line(std::string_view line) {
-  if (is_json()) return line.find(R"("level":"error","program":"concerto")") != std::string_view::npos;
+  if (is_json()) return line.contains(R"("level":"error","program":"concerto")");
   return line.starts_with("concerto: error: ");
 }
 

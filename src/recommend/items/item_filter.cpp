@@ -55,7 +55,7 @@ ItemFilter parse_filter(std::span<const std::string> texts) {
   ItemFilter filter;
   for (const std::string_view text : texts) {
     // Look for an equals sign first, because a column name or a category path may contain ">".
-    const std::size_t last = text.find('=') != std::string_view::npos ? text.find('=') : text.find_first_of("<>");
+    const std::size_t last = text.contains('=') ? text.find('=') : text.find_first_of("<>");
     const bool is_found = last != 0 && last != std::string_view::npos;
     const bool has_two_signs = is_found && text[last] == '=' && text.find_first_of("!<>", last - 1) == last - 1;
     const std::size_t first = has_two_signs ? last - 1 : last;

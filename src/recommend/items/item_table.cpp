@@ -25,11 +25,10 @@ int title_likelihood(const FeatureColumn& column) {
   if (column.cells.empty()) return 0;
   if (name == "title" || name == "name") return name == "title" ? 4 : 3;
   if (2 * std::size_t{column.texts.size()} <= column.cells.size()) return 0;
-  if (name.find("title") != std::string::npos || name.ends_with("name")) return 2;
+  if (name.contains("title") || name.ends_with("name")) return 2;
   const auto is_phrase = [&](std::uint32_t cell) {
     const std::string_view text = column.texts[cell];
-    return !is_packed_vector(text) && !text.starts_with('[') && text.find(' ') != std::string_view::npos &&
-           !parse_cell_number(text);
+    return !is_packed_vector(text) && !text.starts_with('[') && text.contains(' ') && !parse_cell_number(text);
   };
   return 3 * std::ranges::count_if(column.cells, is_phrase) > std::ssize(column.cells) ? 1 : 0;
 }

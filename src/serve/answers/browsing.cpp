@@ -43,9 +43,7 @@ std::string model_members(const Reading& reading) {
     std::vector<std::string> texts;
     texts.reserve(names.size());
     for (std::uint32_t k = 0; k < names.size(); ++k) texts.emplace_back(names[k]);
-    const auto is_amount = [](const std::string& text) {
-      return text.find('.') != std::string::npos && parse_cell_number(text);
-    };
+    const auto is_amount = [](const std::string& text) { return text.contains('.') && parse_cell_number(text); };
     if (2 * std::ranges::count_if(texts, is_amount) > std::ssize(texts)) continue;
     std::string values;
     for (const std::string& text : texts) add_element(values, quote_json_id(text));
@@ -71,8 +69,7 @@ std::string item_search_members(const Catalog& catalog, const std::string& searc
     if (search.empty() || item == named) return false;
     const std::string name = catalog.title(item).empty() ? ids.text(item) : std::string(catalog.title(item));
     const std::string text = caseless_token(name);
-    return std::ranges::any_of(words,
-                               [&text](std::string_view word) { return text.find(word) == std::string_view::npos; });
+    return std::ranges::any_of(words, [&text](std::string_view word) { return !text.contains(word); });
   });
   const std::vector<std::uint32_t>& counts = catalog.model().item_counts;
   std::vector<RowIndex> best(std::min<std::size_t>(top, found.size()));

@@ -83,7 +83,7 @@ IconvSource::IconvSource(std::unique_ptr<ByteSource> source, std::string encodin
       file_(std::move(file)),
       input_(kBlockBytes) {
   // Reject slashes, which would introduce iconv options such as //IGNORE.
-  if (encoding_.find('/') == std::string::npos) converter_ = open_converter(encoding_);
+  if (!encoding_.contains('/')) converter_ = open_converter(encoding_);
   if (converter_ != nullptr) return;
   throw Error(ErrorCode::kBadInput, "unknown encoding; `iconv -l` lists the supported names",
               "encoding " + quote(encoding_));

@@ -29,12 +29,12 @@ namespace fs = std::filesystem;
 /// Returns whether to skip a hidden, marker or checksum file. A partition folder is kept even if its name begins with
 /// an underscore.
 bool is_ignored_file_name(const std::string& name, bool is_folder) {
-  return name.starts_with('.') || (name.starts_with('_') && (!is_folder || name.find('=') == std::string::npos)) ||
+  return name.starts_with('.') || (name.starts_with('_') && (!is_folder || !name.contains('='))) ||
          name.ends_with(".crc") || name.ends_with("_$folder$");
 }
 
 bool is_partition(const std::string& name) {
-  return name.find('=') != std::string::npos && !name.starts_with('=');
+  return name.contains('=') && !name.starts_with('=');
 }
 
 bool has_wildcard(const std::string& text) {

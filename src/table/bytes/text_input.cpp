@@ -46,8 +46,8 @@ class LineEndSource final : public FilterSource {
 LineEnds recognize_line_ends(std::string_view head) noexcept {
   const std::size_t first = head.find('\r');
   if (first == std::string_view::npos) return LineEnds::kUsual;
-  if (head.find('\n') == std::string_view::npos) return first + 1 < head.size() ? LineEnds::kReturns : LineEnds::kUsual;
-  return head.find("\r\r\n") == std::string_view::npos ? LineEnds::kUsual : LineEnds::kDoubledReturns;
+  if (!head.contains('\n')) return first + 1 < head.size() ? LineEnds::kReturns : LineEnds::kUsual;
+  return head.contains("\r\r\n") ? LineEnds::kDoubledReturns : LineEnds::kUsual;
 }
 
 /// Returns the length in bytes of the leading lines that `text` has in common with `first`.

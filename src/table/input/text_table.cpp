@@ -36,7 +36,7 @@ TextSample sample_first_records(TextInput& input, std::size_t least_bytes) {
       longer.is_whole = false;
     }
     // The separators of a JSON line do not make columns.
-    const bool is_first_object = best.text.starts_with('{') && best.text.find('\n') == std::string::npos;
+    const bool is_first_object = best.text.starts_with('{') && !best.text.contains('\n');
     if (!is_first_object && std::ranges::count_if(longer.text, is_separator) > kMostSeparators) break;
     if (is_enough || longer.text.find('\n', best.text.size()) != std::string::npos) best = std::move(longer);
   }
@@ -178,7 +178,7 @@ void TextTable::detect_json_fields() {
   if (shape_.rows.empty()) {
     input_.conversions.json_fields = {{}};
     (void)input_.sample(options_.sample_bytes);  // Throws if the first line is malformed.
-    const bool is_cut = !sample_.is_whole && sample_.text.find('\n') == std::string::npos;
+    const bool is_cut = !sample_.is_whole && !sample_.text.contains('\n');
     throw Error(ErrorCode::kBadInput,
                 is_cut ? "the first line is too long to detect the fields; move a shorter line to the top"
                        : "the JSON objects contain no strings or numbers in their first four levels of nesting",

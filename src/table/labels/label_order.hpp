@@ -45,7 +45,7 @@ struct NumberedLabel {
   } else if (text.size() > skip) {
     std::memcpy(&word, text.data() + skip, text.size() - skip);
   }
-  return __builtin_bswap64(word);
+  return std::byteswap(word);
 }
 
 /// Returns the strings of all `parts` in ascending byte order, and sets `ranks[number]` to the sorted position of each.

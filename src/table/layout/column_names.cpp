@@ -135,9 +135,7 @@ int value_score(std::string_view name) {
 int time_score(std::string_view name) {
   const std::string key = name_key(name);
   const auto contains = [&](std::initializer_list<std::string_view> stems) {
-    return std::ranges::any_of(stems, [&](std::string_view stem) {
-      return key.find(stem) != std::string::npos || name.find(stem) != std::string::npos;
-    });
+    return std::ranges::any_of(stems, [&](std::string_view stem) { return key.contains(stem) || name.contains(stem); });
   };
   if (contains({"birth", "geburt", "signup", "regist", "join", "releas", "publi", "launch", "expir", "since", "export",
                 "ship", "deliver", "liefer", "due", "return", "updat", "modif", "approv"}) ||
@@ -220,7 +218,7 @@ bool is_name_of_ratings(std::string_view name) {
   const std::string key = name_key(name);
   return is_in_word_list(key, "overall rate review") ||
          std::ranges::any_of(std::array{"rating", "stars", "score", "grade", "vote", "bewertung"},
-                             [&](const char* word) { return key.find(word) != std::string::npos; });
+                             [&](const char* word) { return key.contains(word); });
 }
 
 bool is_name_of_counts(std::string_view name) {

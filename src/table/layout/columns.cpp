@@ -192,7 +192,7 @@ std::string format_columns_setting(const TableSample& table, const ColumnAssignm
   }
   if (table.is_in_memory) return fmt::format("columns={{{}}}", fmt::join(parts, ", "));
   const std::string list = fmt::format("{}", fmt::join(parts, ","));
-  return "--columns " + (list.find(' ') == std::string::npos ? list : "'" + list + "'");
+  return "--columns " + (list.contains(' ') ? "'" + list + "'" : list);
 }
 
 /// Throws Error{kBadInput} with the problem, an example from each column, and a suggested setting. The setting keeps
@@ -355,8 +355,7 @@ int ColumnChooser::known_name_score(unsigned column, ColumnRole role) const {
 
 bool ColumnChooser::looks_like_time(unsigned column) const {
   const std::string key = name_key(name(column));
-  return key == "t" || key.find("time") != std::string::npos || key.find("date") != std::string::npos ||
-         holds_times(table_, column);
+  return key == "t" || key.contains("time") || key.contains("date") || holds_times(table_, column);
 }
 
 bool ColumnChooser::is_third_column_feedback() const {
@@ -586,7 +585,7 @@ void ColumnChooser::replace_row_key_item() {
   });
   if (rival == kNoColumn) return;
   const unsigned chosen = places_.item;
-  const bool is_generic = name_key(name(chosen)).find("item") != std::string::npos;
+  const bool is_generic = name_key(name(chosen)).contains("item");
   const bool names_products = has_listed_word(name(rival), "product productid sku asin isbn article stock stockcode");
   const bool are_synonyms = is_generic && names_products;
   // The names alone do not decide, so another file with the same header might get the other item column.

@@ -143,14 +143,13 @@ bool is_blank_line(std::string_view line) noexcept {
 bool is_sql_client_decoration(std::string_view line) noexcept {
   line = line.substr(0, line.find_last_not_of(" \r") + 1);
   if (line.find_first_not_of("+-") == std::string_view::npos) {
-    return line.find('+') != std::string_view::npos && line.find("--") != std::string_view::npos;
+    return line.contains('+') && line.contains("--");
   }
   const auto is_figure_after = [line](std::string_view words) {
     return line.starts_with(words) &&
            line.find_first_not_of("0123456789.,:+-() msT", words.size()) == std::string_view::npos;
   };
-  const bool is_timing =
-      (is_figure_after("Time: ") && line.find(" ms") != std::string_view::npos) || is_figure_after("Completion time: ");
+  const bool is_timing = (is_figure_after("Time: ") && line.contains(" ms")) || is_figure_after("Completion time: ");
   return is_timing || is_row_count(line);
 }
 
@@ -203,7 +202,7 @@ SampleLines sample_lines(std::string_view sample, bool is_whole) {
     }
     // Skip later comments, so that they do not influence the separator. A line with a quote is kept, because it may end
     // a quoted field.
-    if (lines.text.size() > 1 && is_comment_line(text) && text.find('"') == std::string_view::npos) continue;
+    if (lines.text.size() > 1 && is_comment_line(text) && !text.contains('"')) continue;
     if (is_top && lines.separator.empty()) {
       lines.separator = separator_hint(text);
       if (!lines.separator.empty()) continue;

@@ -251,7 +251,7 @@ class ShapeDetector {
     TextShape whole = split(LineForm::kWhole, Delimiter::kComma);
     // A first line such as "[deleted]" above plain ids is just an id.
     const std::string_view first = whole.rows.front().front();
-    const bool is_open = first.find(']') == std::string_view::npos;
+    const bool is_open = !first.contains(']');
     const bool is_closed = first.ends_with(']') && (whole.rows.size() == 1 || whole.rows[1].front().starts_with('['));
     if (trimmed(lines_.text.front()).starts_with('[') && (is_open || is_closed) && !options_.is_id(first))
       return split(LineForm::kBrackets, Delimiter::kTab);
@@ -288,7 +288,7 @@ class ShapeDetector {
     if (whole.size() == 1 && is_enclosed) return true;
 
     // Do not split unknown ids such as "Ann Lee" and "Lee, Ann".
-    if (!is_spaced && whole.back().front().find(", ") == std::string_view::npos) return false;
+    if (!is_spaced && !whole.back().front().contains(", ")) return false;
     const std::vector<Fields> rows = without_titles(table.rows);
     const bool has_one_heading = rows.size() == whole.size() && options_.names_columns(whole);
     if (has_one_heading && (has_one_name || (is_spaced && in_fields == 0 && !has_user_and_item_names(rows.front()))))
@@ -319,7 +319,7 @@ class ShapeDetector {
     // The rows of features may leave out their last cells, so a header may be longer than most of them.
     if (count_filled_fields(top) > 1)
       return top.size() > count_fields(rows).modal ? 0 : count_title_lines(rows, options_.names_columns);
-    const bool is_phrase = cell_at(top, 0).find(' ') != std::string_view::npos;
+    const bool is_phrase = cell_at(top, 0).contains(' ');
     return count_title_lines(rows, [&](std::span<const Fields> rest) { return is_phrase || has_header(rest); });
   }
 
@@ -338,7 +338,7 @@ class ShapeDetector {
     const std::span<const Fields> rest = rows.subspan(1);
     if (is_for(TableUse::kInteractions) || rest.empty() || has_digit(first)) return false;
     if (is_for(TableUse::kIds)) {
-      const bool is_caption = options_.may_have_caption && first.find(' ') != std::string_view::npos;
+      const bool is_caption = options_.may_have_caption && first.contains(' ');
       return cell_kind(first) == CellKind::kData &&
              (has_whole_numbers(rest, 0) || (is_caption && count_ids(rest, 0) > 0));
     }
@@ -386,8 +386,7 @@ class ShapeDetector {
 QuoteFacts TextDialect::split(std::string_view line, Fields& fields, std::string& scratch) const {
   if (form == LineForm::kFields || form == LineForm::kOneLine) {
     if (is_boxed && line.size() > 1 && line.starts_with('|')) line.remove_prefix(1);
-    const bool has_lists =
-        has_bare_lists && (line.find('[') != std::string_view::npos || line.find('{') != std::string_view::npos);
+    const bool has_lists = has_bare_lists && (line.contains('[') || line.contains('{'));
     return has_lists ? split_around_lists(line, delimiter, fields, scratch) : split_fields(line, delimiter, fields);
   }
   const QuoteFacts quotes = split_fields(line, delimiter, fields);

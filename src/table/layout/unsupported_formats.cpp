@@ -118,9 +118,8 @@ void reject_numpy_array(std::string_view head, const std::filesystem::path& file
 }
 
 void reject_html_and_xml(std::string_view text, const std::string& file) {
-  const bool is_html =
-      starts_with_ignoring_case(text, "<!doctype html") || starts_with_ignoring_case(text, "<html") ||
-      (text.starts_with('<') && in_lower_case(text.substr(0, 4096)).find("<html") != std::string::npos);
+  const bool is_html = starts_with_ignoring_case(text, "<!doctype html") || starts_with_ignoring_case(text, "<html") ||
+                       (text.starts_with('<') && in_lower_case(text.substr(0, 4096)).contains("<html"));
   if (is_html) {
     throw Error(ErrorCode::kBadInput,
                 "this is an HTML page, not data (perhaps a sign-in or error page); download the file again", file);
@@ -137,7 +136,7 @@ void reject_libsvm_lines(std::string_view text, const std::string& file) {
   std::size_t lines_of_pairs = 0;
   Fields fields;
   while (lines < kEnough && !text.empty()) {
-    if (lines > 0 && text.find('\n') == std::string_view::npos) break;  // The last line may be truncated.
+    if (lines > 0 && !text.contains('\n')) break;  // The last line may be truncated.
     split_fields(take_first_line(text), Delimiter::kSpace, fields);
     if (fields.empty()) continue;
     const auto is_feature = [](std::string_view field) {
@@ -175,7 +174,7 @@ void reject_database_output(std::string_view text, const std::string& file) {
                 line.starts_with("-- PostgreSQL database");
   }
   const std::string_view first = statement.substr(0, statement.find('\n'));
-  const bool is_copy = first.starts_with("COPY ") && first.find(" FROM stdin") != std::string_view::npos;
+  const bool is_copy = first.starts_with("COPY ") && first.contains(" FROM stdin");
   if (has_title || is_copy || starts_with_ignoring_case(first, "create table ") ||
       starts_with_ignoring_case(first, "insert into ") || first.starts_with("DROP TABLE ") ||
       first.starts_with("PRAGMA foreign_keys") || first.starts_with("BEGIN TRANSACTION;") ||
@@ -226,8 +225,8 @@ void reject_non_numpy_archive(std::string_view head, const std::filesystem::path
   if (head.size() < kHeaderBytes + length) return;
   const std::string_view name = head.substr(kHeaderBytes, length);
   if (name.ends_with(".npy")) return;
-  const bool is_excel = head.find("xl/") != std::string_view::npos;
-  const bool is_open_document = name == "mimetype" && head.find("opendocument.spreadsheet") != std::string_view::npos;
+  const bool is_excel = head.contains("xl/");
+  const bool is_open_document = name == "mimetype" && head.contains("opendocument.spreadsheet");
   if (is_excel || name == "[Content_Types].xml")
     reject_with_command(file, "this is an Excel workbook (.xlsx); convert it with", kFromWorkbook);
   if (is_open_document)

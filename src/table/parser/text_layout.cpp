@@ -430,8 +430,7 @@ std::vector<std::size_t> columns_to_sample(const Table& table, const ReadOptions
       const int least = role.role == ColumnRole::kValue && is_named(role) ? kKnownNameScore : 1;
       return is_digits(setting) || name_key(name) == name_key(setting) || name_score(name, role.role) >= least;
     };
-    const bool may_have_role =
-        std::ranges::any_of(kRoles, may_be) || is_event_column_name(name) || name.find('.') != std::string::npos;
+    const bool may_have_role = std::ranges::any_of(kRoles, may_be) || is_event_column_name(name) || name.contains('.');
     return !may_have_role && (content == Content::kList || (content == Content::kText && skips_text));
   });
   return sampled;

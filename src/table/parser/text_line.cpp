@@ -339,8 +339,7 @@ bool TextParser::take_label(std::size_t side, unsigned field, std::uint32_t& id)
   } else {
     facts_.saw_text[side] = facts_.saw_text[side] || (whole_number(text).empty() && !has_exponent(text));
   }
-  if (text.ends_with('0'))
-    facts_.saw_decimal[side] = facts_.saw_decimal[side] || text.find('.') != std::string_view::npos;
+  if (text.ends_with('0')) facts_.saw_decimal[side] = facts_.saw_decimal[side] || text.contains('.');
   id = labels_[side].insert(rules_.keeps_spellings() ? fields_[field] : text);
   if (is_repeated_[side]) repeated_label_[side] = id;
   return true;

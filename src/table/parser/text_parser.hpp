@@ -142,7 +142,7 @@ class TextParser {
     if (!ends_with_digit && (label.back() == ' ' || cell_kind(label) != CellKind::kData)) return false;
     if (label.front() > '9') return facts_.saw_text[side];
     return (facts_.saw_text[side] || !whole_number(label).empty()) &&
-           (facts_.saw_decimal[side] || !label.ends_with('0') || label.find('.') == std::string_view::npos);
+           (facts_.saw_decimal[side] || !label.ends_with('0') || !label.contains('.'));
   }
   /// Stores the weight of a type. Returns false if the type is unlisted or skipped, which `take_entry` handles.
   bool take_plain_event(std::string_view type, float& value) const;

@@ -85,7 +85,7 @@ std::size_t end_of_list(std::string_view line, std::size_t begin) noexcept {
 
 std::size_t append_unescaped(std::string_view text, std::string& into) {
   const bool is_escape = text.size() > 1 && text[0] == '\\';
-  if (is_escape && std::string_view(R"(\"'/)").find(text[1]) != std::string_view::npos) {
+  if (is_escape && std::string_view(R"(\"'/)").contains(text[1])) {
     into += text[1];
     return 2;
   }
@@ -141,7 +141,7 @@ bool ListSplitter::take_element(std::string_view& rest, std::string_view separat
     text = text.substr(0, text.find_last_not_of(kListBlanks) + 1);
     // NumPy writes 15.0 as "15.".
     if (text.ends_with('.') && is_digits(text.substr(0, text.size() - 1))) text.remove_suffix(1);
-    const bool is_tuple = text.starts_with('(') && text.find(')') == std::string_view::npos;
+    const bool is_tuple = text.starts_with('(') && !text.contains(')');
     const std::size_t colon = text.find(": ");
     const bool is_pair =
         colon != std::string_view::npos && is_number(text.substr(0, colon)) && is_number(text.substr(colon + 2));
@@ -286,10 +286,10 @@ bool mask_lists(std::string_view line, std::string& masked) {
   for (std::size_t at = 0; at < line.size(); ++at) {
     if (line[at] == '"' && (at == 0 || line[at - 1] != '\\')) is_in_quotes = !is_in_quotes;
     if (is_in_quotes || (line[at] != '[' && line[at] != '{')) continue;
-    if (at > 0 && kAround.find(line[at - 1]) == std::string_view::npos) continue;
+    if (at > 0 && !kAround.contains(line[at - 1])) continue;
     const std::size_t end = end_of_list(line, at);
     if (end == std::string_view::npos) break;
-    const bool is_field = end + 1 == line.size() || kAround.find(line[end + 1]) != std::string_view::npos;
+    const bool is_field = end + 1 == line.size() || kAround.contains(line[end + 1]);
     const ListKind kind = is_field ? list.split(line.substr(at, end + 1 - at)) : ListKind::kNone;
     const bool has_several = kind == ListKind::kNested || list.elements().size() > 1;
     if (kind != ListKind::kNone && (has_several || list.is_certain())) {

@@ -55,7 +55,7 @@ QuoteFacts split_spaces(std::string_view line, bool may_quote, Fields& fields) {
     const std::size_t closed = may_quote ? quoted_length(line.substr(begin), ' ') : 0;
     const std::size_t end = closed != 0 ? begin + closed : std::min(line.find_first_of(" \t", begin), line.size());
     fields.push_back(closed != 0 ? line.substr(begin + 1, closed - 2) : line.substr(begin, end - begin));
-    facts.has_escapes = facts.has_escapes || (closed != 0 && fields.back().find('"') != std::string_view::npos);
+    facts.has_escapes = facts.has_escapes || (closed != 0 && fields.back().contains('"'));
     begin = line.find_first_not_of(" \t", end);
   }
   return facts;
@@ -70,7 +70,7 @@ QuoteFacts split_quoted(std::string_view line, char delimiter, Fields& fields) {
     std::string_view field = trimmed(rest.substr(0, length));
     if (closed != 0) {
       field = field.substr(1, field.size() - 2);
-      facts.has_escapes = facts.has_escapes || field.find('"') != std::string_view::npos;
+      facts.has_escapes = facts.has_escapes || field.contains('"');
     } else {
       facts.is_open = facts.is_open || field.starts_with('"');
     }
@@ -154,7 +154,7 @@ void unescape_quotes(std::string_view line, Fields& fields, std::string& scratch
   scratch.reserve(line.size());  // the fields stay where they are written
   for (std::string_view& field : fields) {
     const bool is_quoted = field.data() > line.data() && *(field.data() - 1) == '"';
-    if (!is_quoted || field.find('"') == std::string_view::npos) continue;
+    if (!is_quoted || !field.contains('"')) continue;
     const std::size_t begin = scratch.size();
     for (std::size_t place = 0; place < field.size(); ++place) {
       const bool is_escape = field[place] == '"' || (field[place] == '\\' && !is_json_with_doubled_quotes(field));
@@ -169,7 +169,7 @@ std::size_t quoted_line_end(std::string_view text, Delimiter delimiter, bool is_
   std::size_t newline = text.find('\n');
   const std::string_view mark = delimiter_text(delimiter);
   const bool may_break = has_quotes(delimiter) && mark != " ";
-  if (!may_break || text.substr(0, newline).find('"') == std::string_view::npos) return newline;
+  if (!may_break || !text.substr(0, newline).contains('"')) return newline;
   for (std::size_t begin = 0; newline != std::string_view::npos;) {
     const std::string_view rest = text.substr(begin);
     const std::size_t closed = quoted_length(rest.substr(0, std::max(kMostQuotedBytes, newline - begin)), mark.front());

@@ -181,7 +181,7 @@ std::optional<int> take_month(std::string_view& text) {
       " november novembre noviembre novembro",
       " december dezember d\u00e9cembre diciembre dicembre dezembro"};
   const std::string word = " " + in_lower_case(text.substr(0, text.find_first_of(" .,-/0123456789")));
-  const auto is_meant = [&word](std::string_view names) { return names.find(word) != std::string_view::npos; };
+  const auto is_meant = [&word](std::string_view names) { return names.contains(word); };
   if (word.size() <= 3 || std::ranges::count_if(kMonths, is_meant) != 1) return std::nullopt;
   text.remove_prefix(word.size() - 1);
   return static_cast<int>(std::ranges::find_if(kMonths, is_meant) - kMonths.begin()) + 1;
@@ -240,7 +240,7 @@ std::optional<std::int64_t> read_rewritten_date(std::string_view text) {
     return read_worded_date(plain);
   }
   for (const std::string_view mark : {"\u5e74", "\u6708", "\u65e5"}) {
-    if (plain.find(mark) == std::string::npos) return std::nullopt;
+    if (!plain.contains(mark)) return std::nullopt;
     plain.replace(plain.find(mark), mark.size(), mark == "\u65e5" ? "" : "-");
   }
   return read_date(plain, false);

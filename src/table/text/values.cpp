@@ -51,8 +51,8 @@ bool is_number(std::string_view text) {
 
 ParsedFloat parse_value(std::string_view text, DecimalMark mark) {
   if (mark == DecimalMark::kPoint) return parse_float(text);
-  if (text.find(',') == std::string_view::npos) {
-    const bool has_groups = mark == DecimalMark::kComma && text.find('.') != std::string_view::npos;
+  if (!text.contains(',')) {
+    const bool has_groups = mark == DecimalMark::kComma && text.contains('.');
     return has_groups ? ParsedFloat{NumberKind::kNotANumber, 0.0F} : parse_float(text);
   }
   const bool is_decimal = mark == DecimalMark::kComma ? !split_at(',', text).whole.empty() : has_decimal_comma(text);
@@ -83,8 +83,7 @@ bool is_boolean(std::string_view text) {
 
 std::string invalid_number_message(std::string_view text) {
   const auto may_group = [](char character) {
-    return (character >= '0' && character <= '9') ||
-           std::string_view(".,' -\xc2\xa0\xe2\x80\xaf").find(character) != std::string_view::npos;
+    return (character >= '0' && character <= '9') || std::string_view(".,' -\xc2\xa0\xe2\x80\xaf").contains(character);
   };
   const bool begins = !text.empty() && (is_digits(text.substr(0, 1)) || (text.size() > 1 && text[0] == '-'));
   if (!begins || !std::ranges::all_of(text, may_group)) return quote(text) + " is not a number";

@@ -72,7 +72,7 @@ std::unique_ptr<Table> RegisteredTable::open_at(const std::filesystem::path& pat
 }
 
 RegisteredTable::RegisteredTable(const std::string& name, Open open) {
-  const std::string label = name.find('/') == std::string::npos ? name : "table";
+  const std::string label = name.contains('/') ? "table" : name;
   const TableRegistration loan{name, std::move(open)};
   const std::scoped_lock lock(table_registry().mutex);
   path_ = fmt::format("<{}>", label);

@@ -8,7 +8,7 @@ import tempfile
 import unittest
 
 SOURCE = pathlib.Path(os.environ["CONCERTO_SOURCE"])
-TOOLS = "awk basename bash cmp comm cp cut dirname env grep mkdir mktemp paste rm sed sort tail wc"
+TOOLS = "awk basename bash chmod cmp comm cp cut dirname env grep ln mkdir mktemp paste rm sed sort tail uname wc"
 
 
 def run(*words, **how):
@@ -37,7 +37,7 @@ class CMakeTest(unittest.TestCase):
 
 
 class InstallerTest(unittest.TestCase):
-    def install(self, *arguments, apt=True, recent=True, user=0, conda="micromamba"):
+    def install(self, *arguments, apt=True, recent=True, user=0, conda="micromamba", gcc="16.2.0", cmake="4.4.0"):
         """Returns the status, the messages and the calls of package managers."""
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(suffix=" b")))
         shutil.copytree(SOURCE / "scripts", self.root / "scripts")
@@ -45,7 +45,8 @@ class InstallerTest(unittest.TestCase):
         (self.root / "bin").mkdir()
         for tool in TOOLS.split():
             (self.root / "bin" / tool).symlink_to(shutil.which(tool))
-        mocks = {"../scripts/fetch-arrow": "", "id": f"echo {user}", "getconf": "echo glibc 2", "sudo": "exit 1"}
+        mocks = {"../scripts/fetch-arrow": "", "id": f"echo {user}", "getconf": "echo glibc 2", "sudo": "exit 1",
+                 "g++": f"echo {gcc}", "cmake": f"echo cmake version {cmake}"}
         if apt:
             mocks |= {"apt-get": "echo apt >>calls", "dpkg-query": "", "dpkg": f"exit {int(not recent)}"}
         if conda:
@@ -64,6 +65,14 @@ class InstallerTest(unittest.TestCase):
     def test_apt_is_preferred(self):
         self.assertEqual(self.install()[::2], (0, ["apt"]))
         self.assertEqual(self.install("--conda")[::2], (0, ["micromamba"]))
+
+    def test_an_old_compiler_or_cmake_is_supplemented(self):
+        self.assertEqual(self.install(gcc="17", cmake="4.10.1")[::2], (0, ["apt"]))
+        for old in {"gcc": "15.2.0"}, {"cmake": "4.3.4"}:
+            with self.subTest(old):
+                status, said, calls = self.install(**old)
+                self.assertEqual((status, calls), (0, ["apt", "micromamba", "micromamba"]), said)
+                self.assertIn("--sysroot=/", (self.root / "build/toolchain/bin/g++").read_text())
 
     def test_conda_takes_over_or_the_remedy_is_named(self):
         for system, conda, reason in (({"apt": False}, "conda", "has no apt"), ({"recent": False}, "mamba", "older"),
@@ -88,6 +97,27 @@ class InstallerTest(unittest.TestCase):
         status, said, calls = self.install("cluster", user=1000)
         self.assertEqual((status, calls), (1, []))
         self.assertRegex(said, "ask an administrator to run: apt-get install .*etcd-server")
+
+
+class CudaHostCompilerTest(unittest.TestCase):
+    def choose(self, accepted):
+        """Returns the status and the output for an nvcc that accepts the compilers of this shell pattern."""
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for name in "nvcc", "g++-16", "g++-14", "g++-13":
+            (folder / name).write_text(f"#!/bin/sh\ncase $2 in {accepted}) ;; *) exit 1 ;; esac\n")
+            (folder / name).chmod(0o755)
+        status, said = run(SOURCE / "scripts/lib/cuda_host_compiler", "nvcc", "g++-16",
+                           env={"PATH": f"{folder}:{os.environ['PATH']}"})
+        return status, said.removeprefix(f"{folder}/")
+
+    def test_the_newest_accepted_compiler_is_chosen(self):
+        self.assertEqual(self.choose("*"), (0, "g++-16"))
+        self.assertEqual(self.choose("g++-1[34]"), (0, "g++-14"))
+
+    def test_the_remedy_is_named(self):
+        status, said = self.choose("none")
+        self.assertEqual(status, 1)
+        self.assertIn("install CUDA 13.4 or later", said)
 
 
 if __name__ == "__main__":

@@ -164,7 +164,7 @@ class AutoDialRun final : public SmallCluster {
     const DialChange change = parse_dial_change(roster.order).value();
     const DialWish& wish = change.wish;
     const bool loosens = wish.setting.levels[1].level > last_.wish.setting.levels[1].level;
-    const bool finishes = wish.reason.find("epochs remain") != std::string::npos;
+    const bool finishes = wish.reason.contains("epochs remain");
     if (wish.setting == last_.wish.setting || wish.reason.empty()) violate("a change for nothing");
     if (plot_ == AutoPlot::kCalm && !finishes && wish.setting.levels != kStart.levels) {
       violate("ranks that are alike changed their level: " + wish.reason);

@@ -50,11 +50,11 @@ void draw_whole_run_nodes(Random& random, WholeRunPlot& plot) {
 }
 
 bool names_rank(const std::string& message, Rank rank) {
-  return message.find(fmt::format("rank {}", rank)) != std::string::npos;
+  return message.contains(fmt::format("rank {}", rank));
 }
 
 bool is_about_connecting(const std::string& message) {
-  return message.find("could not connect") != std::string::npos;
+  return message.contains("could not connect");
 }
 
 /// Checks the failure of a worker, `took` after the mishap. Returns what is wrong with it, or nullptr.
@@ -85,8 +85,7 @@ const char* fault_of_failure(const WholeRunPlot& plot, Rank rank, const FailRun&
       limit = kStoreSilence;
       break;
     case Mishap::kUnreached:
-      if (!names_rank(message, plot.victim) || !names_rank(message, plot.other) ||
-          message.find(kWorkerAddress) == std::string::npos) {
+      if (!names_rank(message, plot.victim) || !names_rank(message, plot.other) || !message.contains(kWorkerAddress)) {
         return "does not say who was to connect where";
       }
       return took > kConnectWithin ? "waits too long for a connection" : nullptr;

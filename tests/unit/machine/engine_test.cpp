@@ -65,7 +65,7 @@ TEST(Engine, ACpuRoundsOnlyOnRequestAndNeverForFoldIn) {
   const Log silent;
   for (const std::string gather : {"auto", "fp32", "bf16"}) {
     Engine engine(compute("cpu", gather), silent);
-    EXPECT_EQ(engine.backend().description().find("bf16") != std::string::npos, gather == "bf16");
+    EXPECT_EQ(engine.backend().description().contains("bf16"), gather == "bf16");
     EXPECT_EQ(engine.fold_in_backend({5, 4, false}, {}).description().find("bf16"), std::string::npos);
   }
 }

@@ -134,7 +134,7 @@ class WriterSimulation : public testing::Test {
 
 TEST_F(WriterSimulation, NoticesWritersWithNeitherConditionsNorClaims) {
   store_.checks_conditions = [](const std::string& address, const std::string&) {
-    return address.find(storage::kClaimsFolder) != std::string::npos;
+    return address.contains(storage::kClaimsFolder);
   };
   for (const bool is_tagged : {false, true}) {
     unsigned seed = 0;

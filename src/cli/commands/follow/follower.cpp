@@ -95,7 +95,7 @@ FollowPlan read_plan(const TrainArguments& arguments) {
   plan.kept_versions = given.kept_versions;
   plan.kept_events = duration_if_given(given.kept_events, "--keep-events");
   plan.kept_visitors = duration_if_given(given.kept_visitors, "--keep-visitors");
-  if (given.retrain.find(':') != std::string::npos) {
+  if (given.retrain.contains(':')) {
     plan.retrain_at = parse_time_of_day(given.retrain);
   } else if (given.retrain != "never") {
     plan.retrain_every =

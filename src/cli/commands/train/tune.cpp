@@ -79,8 +79,7 @@ void require_replaceable(const TuneOutputPaths& targets, const TuneArguments& ar
                                                       : config::is_configuration(targets.config, true);
     if (!is_replaceable) refuse(targets.config, "--out");
   }
-  if (arguments.page.empty() && has_contents(targets.page) &&
-      read_file(targets.page).find("oncerto tune") == std::string::npos) {
+  if (arguments.page.empty() && has_contents(targets.page) && !read_file(targets.page).contains("oncerto tune")) {
     refuse(targets.page, "--page");
   }
 }

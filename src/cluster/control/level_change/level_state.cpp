@@ -76,8 +76,8 @@ std::string encode_level_request(const LevelRequest& request) {
 
 std::optional<LevelRequest> parse_level_request(std::string_view words) {
   LevelRequest request{level_from_string(words.substr(0, words.find(' ')))};
-  if (words.find(" users ") != std::string_view::npos) request.table = Side::kUsers;
-  if (words.find(" items ") != std::string_view::npos) request.table = Side::kItems;
+  if (words.contains(" users ")) request.table = Side::kUsers;
+  if (words.contains(" items ")) request.table = Side::kItems;
   const std::string_view last = words.substr(words.rfind(' ') + 1);
   std::uint32_t lag = 0;
   if (std::from_chars(last.begin(), last.end(), lag).ec == std::errc{} && lag <= kHighestMaxLag) request.max_lag = lag;

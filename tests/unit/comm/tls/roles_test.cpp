@@ -146,7 +146,7 @@ class Roles : public testing::Test {
   void expect_refused(const Outcome& outcome, const std::string& words) {
     ASSERT_TRUE(outcome.has_value()) << words;
     EXPECT_EQ(outcome->kind, FailureKind::kRefused) << outcome->message;
-    EXPECT_EQ(outcome->is_revoked, words.find(" is revoked") != std::string::npos) << words;
+    EXPECT_EQ(outcome->is_revoked, words.contains(" is revoked")) << words;
     EXPECT_THAT(audit_.take(), HasSubstr("refused by the store: " + words));
   }
 

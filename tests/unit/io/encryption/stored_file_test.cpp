@@ -83,7 +83,7 @@ TEST_F(StoredFiles, ComeBackWholeAndInPartsAndShowNothing) {
       }
       output.finish();
       const std::string stored = read_file(path_);
-      EXPECT_TRUE(key ? stored.find("secret") == std::string::npos : stored == content);
+      EXPECT_TRUE(key ? !stored.contains("secret") : stored == content);
       EXPECT_EQ(is_encrypted(path_), key != nullptr);
       const StoredInput input(path_);
       ASSERT_EQ(input.size(), size);

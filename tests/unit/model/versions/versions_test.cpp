@@ -141,7 +141,7 @@ TEST(Versions, WritersAtOnceLoseNothing) {
     writers.emplace_back([&, mark] {
       const std::string said =
           message_of([&] { save_model(marked_model(mark), ModelTarget(model, mark % 2 == 0 ? "a" : "b", true)); });
-      if (said.find("-2 and is not the current version") != std::string::npos) ++late;
+      if (said.contains("-2 and is not the current version")) ++late;
     });
   }
   writers.clear();
