@@ -1,7 +1,8 @@
 # Finds the libraries that the chosen parts of Concerto need, and reports all missing ones in one error. CUDA and Apache
 # Arrow are found in cuda.cmake and arrow_module.cmake.
 
-if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16)
+# The cross compiler of scripts/test-arm may be one release behind.
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16 AND NOT CMAKE_CROSSCOMPILING)
   message(FATAL_ERROR "Concerto needs GCC 16 or later, but ${CMAKE_CXX_COMPILER} is GCC ${CMAKE_CXX_COMPILER_VERSION}. "
     "Set CXX to a newer one, or see docs/installing.md. Then remove ${PROJECT_BINARY_DIR}, which remembers the compiler.")
 endif()
