@@ -138,6 +138,8 @@ def main() -> None:
         if toolchain := arguments.toolchain:  # auditwheel fails if the wheel needs more than this platform has.
             command += ["--plat", f"manylinux_2_28_{platform.machine()}", "--only-plat"]
             os.environ["AUDITWHEEL_LD_LIBRARY_PATH"] = str(toolchain / "usr/lib")
+        else:
+            command[:1] = [sys.executable, Path(__file__).with_name("local_auditwheel.py")]
         subprocess.run(command, check=True)
         root = unpack(next((scratch / "repaired").iterdir()), scratch / "unpacked")
         make_openssl_private(root)
