@@ -102,7 +102,7 @@ std::string normalize_name(std::string_view name) {
 }
 
 bool is_synonym(std::string_view name, std::string_view synonyms) {
-  return fmt::format(" {} ", synonyms).find(fmt::format(" {} ", normalize_name(name))) != std::string::npos;
+  return fmt::format(" {} ", synonyms).contains(fmt::format(" {} ", normalize_name(name)));
 }
 
 std::string_view last_part(std::string_view name) {

@@ -180,7 +180,7 @@ void Entry::reject_type(std::string_view wanted) const {
 std::string Entry::text(std::string_view wanted) const {
   if (!value.is_string()) reject_type(wanted);
   auto found = value.get<std::string>();
-  if (found.find('\0') != std::string::npos) fail("contains a NUL character");
+  if (found.contains('\0')) fail("contains a NUL character");
   return found;
 }
 

@@ -215,7 +215,7 @@ void require_no_foreign_file(const fs::path& path, ExportFormat format) {
   const bool is_parquet = format == ExportFormat::kParquet;
   std::string text(std::min<std::uint64_t>(file.size(), 1U << 16U), '\0');
   file.read_at(is_parquet ? file.size() - text.size() : 0, std::as_writable_bytes(std::span(text)));
-  if (is_parquet ? text.ends_with("PAR1") && text.find(model::kExportMark) != std::string::npos
+  if (is_parquet ? text.ends_with("PAR1") && text.contains(model::kExportMark)
                  : text.find(kMetadata) == sizeof(std::uint64_t))
     return;
   throw Error(ErrorCode::kBadInput,

@@ -49,7 +49,7 @@ std::optional<DialWish> RankedTraining::take_level_request(const Roster& roster)
   LevelState position{origin_.level_control.setting};
   for (const Roster& each : group_->rosters_after(0)) position.apply_roster(each);
   auto verdict = interpret_level_request(request->level, position, true, origin_.level_control.setting);
-  DialWish* const wish = std::get_if<DialWish>(&verdict);
+  auto* const wish = std::get_if<DialWish>(&verdict);
   const std::string answer = wish != nullptr ? refuse_replicas(roster, wish->setting) : std::get<std::string>(verdict);
   if (wish == nullptr || !answer.empty()) {
     group_->answer_level_request(request->name, answer);

@@ -213,7 +213,7 @@ ListKind ListSplitter::split_in_list_column(std::string_view field, char mark) {
   const std::size_t first = field.find_first_of(",;| ");
   if (first == std::string_view::npos) return ListKind::kNone;
   if (field.starts_with('[') || field.starts_with('{')) {
-    const bool is_cut = field.find(closing_bracket(field.front())) == std::string_view::npos;
+    const bool is_cut = !field.contains(closing_bracket(field.front()));
     return is_cut ? ListKind::kAbbreviated : ListKind::kNone;
   }
   for (std::string_view rest = field; !rest.empty(); skip_list_blanks(rest)) {
