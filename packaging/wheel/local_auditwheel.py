@@ -1,7 +1,7 @@
 """Runs auditwheel for a wheel that stays on the machine that built it, and keeps its tag `linux`.
 
-auditwheel bundles libraries only for a manylinux platform, and none of them has the runtime of GCC 16. Such a wheel uses
-the machine's runtime, so its symbol versions are left out of the choice of the libraries to bundle. The wheel of a
+auditwheel bundles libraries only for a manylinux platform, and none of them has the runtime of GCC 16. Such a wheel
+uses the machine's runtime, so its symbol versions are left out of the choice of the libraries to bundle. The wheel of a
 release does not use this script, and passes the whole check.
 """
 import importlib
