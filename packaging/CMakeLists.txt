@@ -30,8 +30,11 @@ set(CPACK_STRIP_FILES ON)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION science)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
-# dpkg-shlibdeps sees neither the libraries that are loaded on demand, nor a libstdc++ that is not from a package.
-set(CPACK_DEBIAN_PACKAGE_DEPENDS "libcurl4 (>= 7.85.0), libsqlite3-0, libpq5, libstdc++6 (>= 16)")
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "libcurl4 (>= 7.85.0), libsqlite3-0, libpq5")  # loaded on demand, which dpkg-shlibdeps cannot see
+# Nor does it see a libstdc++ that is not from a package. The compiler in build/toolchain needs only that of the system.
+if(NOT CMAKE_CXX_COMPILER MATCHES "/build/toolchain/bin/")
+  string(APPEND CPACK_DEBIAN_PACKAGE_DEPENDS ", libstdc++6 (>= 16)")
+endif()
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "Matrix factorization engine for recommender systems")
 set(CPACK_DEBIAN_PACKAGE_DESCRIPTION "Concerto trains ALS, implicit ALS, iALS++ and SGD models on ratings or implicit
 feedback, on one machine or across a cluster, and serves recommendations.")

@@ -81,33 +81,47 @@ has_toolchain() {
 
 # Installs GCC and CMake in build/toolchain, for use with the system's C library and the packages of apt.
 install_toolchain() {
-  local folder name compiler
+  local folder name driver multiarch flags
   folder=$(concerto_root)/build/toolchain
+  [ -z "${CXX:-}" ] || die "CXX is $CXX, but Concerto needs GCC 16 and CMake 4.4; unset CXX to have both installed"
   provide_conda_program
   say "installing GCC 16 and CMake from conda-forge in build/toolchain, because this system's are older"
   rm -rf "$folder"
   run_conda create "$folder/gcc" "gxx_impl_linux-$(uname -m | sed s/x86_64/64/)=16"
   run_conda create "$folder/cmake" 'cmake>=4.4'
-  mkdir "$folder/bin"
+  mkdir "$folder/bin" "$folder/link"
+  driver=$folder/gcc/bin/$(uname -m)-conda-linux-gnu
+  multiarch=$(uname -m)-linux-gnu
+
+  # Programs use the system's libstdc++, which Python may have loaded before them, and get a hidden copy of the newer
+  # functions. They then need nothing from this folder at run time.
+  sed -i --follow-symlinks "s|%{!static:-rpath [^}]*}||" "$("$driver-g++" -print-file-name=specs)"
+  echo "INPUT(/usr/lib/$multiarch/libstdc++.so.6 -l:libstdc++.a)" >"$folder/link/libstdc++.so"
+  flags=(--sysroot=/ "-B/usr/lib/$multiarch" -idirafter "/usr/include/$multiarch" "-L$folder/link"
+    "-Wl,--exclude-libs,libstdc++.a")
   for name in cc c++ gcc g++; do
-    compiler=("$folder"/gcc/bin/*-linux-gnu-"$name")
-    printf '#!/usr/bin/env bash\nexec %q --sysroot=/ "$@"\n' "${compiler[0]}" >"$folder/bin/$name"
+    printf '#!/usr/bin/env bash\nexec %s"$@"\n' "$(printf '%q ' "$driver-$name" "${flags[@]}")" >"$folder/bin/$name"
     chmod +x "$folder/bin/$name"
   done
   ln -s "$folder"/cmake/bin/{cmake,cpack,ctest} "$folder/bin"
   rm -f "$folder"/../*/CMakeCache.txt  # They name the compiler that was found before.
+  say "to use them outside the scripts, run: export PATH=\"$folder/bin:\$PATH\""
+}
+
+# Whether there is an nvcc, and a compiler that it accepts.
+has_usable_nvcc() {
+  has_nvcc && "$(concerto_root)/scripts/lib/cuda_host_compiler" "${CUDACXX:-nvcc}" "${CUDAHOSTCXX:-${CXX:-g++}}" &>/dev/null
 }
 
 # With a conda environment in use, installs nvcc, cuBLAS and NCCL, unless there is an nvcc that accepts one of the
 # compilers. Most drivers can run CUDA 12. Its nvcc needs an older g++, so these two go to build/cuda.
 install_cuda_in_environment() {
-  uses_conda || return 0
+  if ! uses_conda || has_usable_nvcc; then return 0; fi
   local root
   root=$(concerto_root)
-  if has_nvcc && "$root/scripts/lib/cuda_host_compiler" "${CUDACXX:-nvcc}" "$CXX" >/dev/null 2>&1; then return 0; fi
   say "installing the CUDA toolkit from conda-forge in build/cuda (a download of about 1 GB)"
   run_conda create "$root/build/cuda" cuda-version=12.9 cuda-nvcc libcublas-dev gxx=14 sysroot_linux-64=2.28
-  run_conda install "$CONDA_PREFIX" cuda-version=12.9 cuda-cudart libcublas nccl  # Programs load them from here.
+  run_conda install "$CONDA_PREFIX" cuda-version=12.9 cuda-cudart-dev libcublas nccl  # Programs find them here.
   export CUDACXX=$root/build/cuda/bin/nvcc
 }
 

@@ -30,6 +30,15 @@ class CMakeTest(unittest.TestCase):
         self.assertIn("sudo apt-get install zlib1g-dev libcli11-dev On other", said)
         self.assertIn("scripts/install-dependencies --conda", said)
 
+    def test_an_unusable_nvcc_is_an_error_only_if_cuda_is_required(self):
+        nvcc = f"-DCMAKE_CUDA_COMPILER={shutil.which('false')}"
+        status, said = self.configure("-DCONCERTO_CUDA=AUTO", nvcc)
+        self.assertEqual(status, 0, said)
+        self.assertIn("without the GPU backend", said)
+        status, said = self.configure("-DCONCERTO_CUDA=ON", nvcc)
+        self.assertEqual(status, 1, said)
+        self.assertIn("accepts none of the installed compilers", said)
+
     def test_optional_dependencies_may_be_missing(self):
         status, said = self.configure("-DCMAKE_DISABLE_FIND_PACKAGE_Gloo=ON", "-DCONCERTO_CHART_JS=OFF")
         self.assertEqual(status, 0, said)
@@ -46,11 +55,12 @@ class InstallerTest(unittest.TestCase):
         for tool in TOOLS.split():
             (self.root / "bin" / tool).symlink_to(shutil.which(tool))
         mocks = {"../scripts/fetch-arrow": "", "id": f"echo {user}", "getconf": "echo glibc 2", "sudo": "exit 1",
-                 "g++": f"echo {gcc}", "cmake": f"echo cmake version {cmake}"}
+                 "g++": f"echo {gcc}", "cmake": f"echo cmake version {cmake}", "print-specs": "echo specs"}
         if apt:
             mocks |= {"apt-get": "echo apt >>calls", "dpkg-query": "", "dpkg": f"exit {int(not recent)}"}
         if conda:
-            mocks[conda] = (f'echo {conda} >>calls; mkdir -p "$4/conda-meta"; cd "$4/conda-meta"; shift 7; '
+            mocks[conda] = (f'echo {conda} >>calls; mkdir -p "$4/conda-meta" "$4/bin"; : >specs; '
+                            'cp bin/print-specs "$4/bin/$(uname -m)-conda-linux-gnu-g++"; cd "$4/conda-meta"; shift 7; '
                             'for package; do : >"${package%%[=>]*}-1-0.json"; done')
         for name, script in mocks.items():
             (self.root / "bin" / name).write_text(f"#!/bin/sh\n{script}\n")
