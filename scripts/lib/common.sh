@@ -40,11 +40,11 @@ uses_conda() { [ -n "${CONDA_PREFIX:-}" ] && [ -x "$CONDA_PREFIX/bin/g++" ] && [
 
 # All scripts use the compiler and the tools that scripts/install-dependencies has put into the folder build.
 activate_environment() {
-  local build
-  build=$(concerto_root)/build
-  [ ! -e "$build/toolchain/bin/cmake" ] || export PATH=$build/toolchain/bin:$PATH
-  [ ! -e "$build/cuda/bin/nvcc" ] || export CUDACXX=${CUDACXX:-$build/cuda/bin/nvcc}
-  [ ! -e "$build/environment/environment.yml" ] || export CONDA_PREFIX=$build/environment PATH=$build/environment/bin:$PATH
+  local installed
+  installed=$(concerto_root)/build
+  [ ! -e "$installed/toolchain/bin/cmake" ] || export PATH=$installed/toolchain/bin:$PATH
+  [ ! -e "$installed/cuda/bin/nvcc" ] || export CUDACXX=${CUDACXX:-$installed/cuda/bin/nvcc}
+  [ ! -e "$installed/environment/environment.yml" ] || export CONDA_PREFIX=$installed/environment PATH=$installed/environment/bin:$PATH
   ! uses_conda || export CXX=$CONDA_PREFIX/bin/g++
 }
 activate_environment
