@@ -79,6 +79,17 @@ has_toolchain() {
     [ "${gcc%%.*}" -ge 16 ] && printf '%s\n' 4.4 "$cmake" | sort --version-sort --check=quiet
 }
 
+# Fills FOLDER such that programs linked with -LFOLDER use an older libstdc++ at run time, and get the newer functions of
+# this compiler statically. A second copy of the locale facets would crash, so code that needs one must fail to link.
+#   link_to_older_runtime FOLDER COMPILER_PREFIX OLDER_LIBRARY
+link_to_older_runtime() {
+  cp "$("$2-g++" -print-file-name=libstdc++.a)" "$1"
+  "$2-ar" d "$1/libstdc++.a" {,cxx11-}{,w}locale-inst.o
+  echo "INPUT($3 -l:libstdc++.a)" >"$1/libstdc++.so"
+  # The compiler would write the path of its own libraries into every program.
+  sed -i "s|%{!static:-rpath [^}]*}||" "$("$2-g++" -print-file-name=specs)"
+}
+
 # Installs GCC and CMake in build/toolchain, for use with the system's C library and the packages of apt.
 install_toolchain() {
   local folder name driver multiarch flags
@@ -93,10 +104,8 @@ install_toolchain() {
   driver=$folder/gcc/bin/$(uname -m)-conda-linux-gnu
   multiarch=$(uname -m)-linux-gnu
 
-  # Programs use the system's libstdc++, which Python may have loaded before them, and get a hidden copy of the newer
-  # functions. They then need nothing from this folder at run time.
-  sed -i --follow-symlinks "s|%{!static:-rpath [^}]*}||" "$("$driver-g++" -print-file-name=specs)"
-  echo "INPUT(/usr/lib/$multiarch/libstdc++.so.6 -l:libstdc++.a)" >"$folder/link/libstdc++.so"
+  # Python may load the system's libstdc++ first. With it, programs also need nothing from this folder at run time.
+  link_to_older_runtime "$folder/link" "$driver" "/usr/lib/$multiarch/libstdc++.so.6"
   flags=(--sysroot=/ "-B/usr/lib/$multiarch" -idirafter "/usr/include/$multiarch" "-L$folder/link"
     "-Wl,--exclude-libs,libstdc++.a")
   for name in cc c++ gcc g++; do

@@ -5,8 +5,6 @@
 #include <condition_variable>
 #include <ctime>
 #include <exception>
-#include <iomanip>
-#include <sstream>
 #include <thread>
 #include <utility>
 
@@ -76,8 +74,8 @@ struct LoadedModel {
 /// Returns the training time in seconds since 1970, or nullopt for models in format 1, which do not record it.
 std::optional<std::int64_t> time_of_training(const Model& model) {
   std::tm time{};
-  std::istringstream text(model.trained.time_of_training());
-  return text >> std::get_time(&time, "%Y-%m-%dT%H:%M:%S") ? std::optional<std::int64_t>(timegm(&time)) : std::nullopt;
+  if (::strptime(model.trained.time_of_training().c_str(), "%Y-%m-%dT%H:%M:%S", &time) == nullptr) return std::nullopt;
+  return timegm(&time);
 }
 
 class ModelSource final : public Source {
