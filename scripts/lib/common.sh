@@ -42,9 +42,10 @@ uses_conda() { [ -n "${CONDA_PREFIX:-}" ] && [ -x "$CONDA_PREFIX/bin/g++" ] && [
 activate_environment() {
   local installed
   installed=$(concerto_root)/build
-  [ ! -e "$installed/toolchain/bin/cmake" ] || export PATH=$installed/toolchain/bin:$PATH
+  [ ! -e "$installed/toolchain/bin/cmake" ] || export PATH=$installed/toolchain/bin:$PATH CXX=${CXX:-c++}
   [ ! -e "$installed/cuda/bin/nvcc" ] || export CUDACXX=${CUDACXX:-$installed/cuda/bin/nvcc}
-  [ ! -e "$installed/environment/environment.yml" ] || export CONDA_PREFIX=$installed/environment PATH=$installed/environment/bin:$PATH
+  [ ! -e "$installed/environment/environment.yml" ] ||
+    export CONDA_PREFIX=$installed/environment PATH=$installed/environment/bin:$PATH
   ! uses_conda || export CXX=$CONDA_PREFIX/bin/g++
 }
 activate_environment
