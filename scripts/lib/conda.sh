@@ -22,9 +22,10 @@ provide_conda_program() {
   run_pip install --quiet --upgrade --target "$folder/client" 'py-rattler==0.30.*' ||
     die "this needs pip, or one of conda, mamba and micromamba"
   PYTHONPATH=$folder/client python3 - "$folder" <<'END'
-import asyncio, sys, rattler
+import asyncio, os, sys, rattler
 records = asyncio.run(rattler.solve(["conda-forge"], ["micromamba"], virtual_packages=rattler.VirtualPackage.detect()))
 asyncio.run(rattler.install(records, sys.argv[1], show_progress=False))
+os._exit(0)  # The threads of rattler can abort the process while Python shuts down.
 END
 }
 
