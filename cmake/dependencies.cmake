@@ -9,7 +9,7 @@ endif()
 
 # A compiler from conda has its own C library, so it must use its environment's libraries and not those of the system.
 cmake_path(SET compiler_prefix NORMALIZE "${CMAKE_CXX_COMPILER}/../..")
-if(PROJECT_IS_TOP_LEVEL AND EXISTS "${compiler_prefix}conda-meta")
+if(PROJECT_IS_TOP_LEVEL AND NOT CMAKE_CROSSCOMPILING AND EXISTS "${compiler_prefix}conda-meta")
   list(APPEND CMAKE_PREFIX_PATH ${compiler_prefix})
   list(APPEND CMAKE_IGNORE_PREFIX_PATH / /usr /usr/local)
   # Those libraries may need the newer libstdc++ that the environment has at run time.
