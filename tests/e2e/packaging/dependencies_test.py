@@ -60,8 +60,8 @@ class InstallerTest(unittest.TestCase):
             mocks |= {"apt-get": "echo apt >>calls", "dpkg-query": "", "dpkg": f"exit {int(not recent)}"}
         if conda:
             mocks[conda] = (f'echo {conda} >>calls; mkdir -p "$4/conda-meta" "$4/bin"; : >specs; '
-                            'for tool in g++ ar; do cp bin/print-specs "$4/bin/$(uname -m)-conda-linux-gnu-$tool"; done; '
-                            'cd "$4/conda-meta"; shift 7; '
+                            'for name in g++ ar; do cp bin/print-specs "$4/bin/$(uname -m)-conda-linux-gnu-$name"; '
+                            'done; cd "$4/conda-meta"; shift 7; '
                             'for package; do : >"${package%%[=>]*}-1-0.json"; done')
         for name, script in mocks.items():
             (self.root / "bin" / name).write_text(f"#!/bin/sh\n{script}\n")
