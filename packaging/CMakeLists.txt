@@ -31,7 +31,7 @@ set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION science)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS "libcurl4 (>= 7.85.0), libsqlite3-0, libpq5")  # loaded on demand, which dpkg-shlibdeps cannot see
-# Nor does it see a libstdc++ that is not from a package. The compiler in build/toolchain needs only that of the system.
+# dpkg-shlibdeps also misses a libstdc++ that is not from a package. Programs of build/toolchain use the system's.
 if(NOT CMAKE_CXX_COMPILER MATCHES "/build/toolchain/bin/")
   string(APPEND CPACK_DEBIAN_PACKAGE_DEPENDS ", libstdc++6 (>= 16)")
 endif()

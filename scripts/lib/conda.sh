@@ -105,7 +105,7 @@ install_toolchain() {
   driver=$folder/gcc/bin/$(uname -m)-conda-linux-gnu
   multiarch=$(uname -m)-linux-gnu
 
-  # Python may load the system's libstdc++ first. With it, programs also need nothing from this folder at run time.
+  # Programs use the system's libstdc++, because Python may load it before them. They then also run without this folder.
   link_to_older_runtime "$folder/link" "$driver" "/usr/lib/$multiarch/libstdc++.so.6"
   flags=(--sysroot=/ "-B/usr/lib/$multiarch" -idirafter "/usr/include/$multiarch" "-L$folder/link"
     "-Wl,--exclude-libs,libstdc++.a")
@@ -115,7 +115,7 @@ install_toolchain() {
   done
   ln -s "$folder"/cmake/bin/{cmake,cpack,ctest} "$folder/bin"
   rm -f "$folder"/../*/CMakeCache.txt  # They name the compiler that was found before.
-  say "to use them outside the scripts, run: export PATH=\"$folder/bin:\$PATH\""
+  say "to use them outside the scripts, run: export PATH=\"$folder/bin:\$PATH\" CXX=g++"
 }
 
 # Whether there is an nvcc, and a compiler that it accepts.
