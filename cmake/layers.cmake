@@ -42,7 +42,7 @@ endif()
 # These sources are compiled alone, because another source of their library has the same private names.
 set(sources_compiled_alone
   launcher/options/devices.cpp launcher/launch.cpp launcher/process/guard.cpp src/cluster/sync/rotating_way.cpp
-  src/comm/etcd/etcd_watch.cpp src/comm/framing.cpp src/comm/nccl/nccl_lane.cpp src/comm/nccl/staging.cpp
+  src/comm/etcd/etcd_watch.cpp src/comm/framing.cpp src/comm/nccl/nccl_lane.cpp
   src/comm/tls/keys.cpp)
 list(APPEND sources_compiled_alone src/base/thread_pool.cpp)  # bench_imbalance links its own instead.
 list(TRANSFORM sources_compiled_alone PREPEND ${PROJECT_SOURCE_DIR}/)

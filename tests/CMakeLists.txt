@@ -79,7 +79,7 @@ target_link_libraries(concerto_kernels_cuda_on_host PUBLIC concerto_flags PRIVAT
   concerto_model concerto_base fmt::fmt ${BOOST_CONTEXT} fake_cudart)
 
 # Communicators between the threads of one process.
-concerto_layer(comm_inproc tests/support/inproc_communicator.cpp tests/support/inproc_hub.cpp USES concerto_comm)
+concerto_layer(comm_inproc tests/support/inproc_communicator.cpp USES concerto_comm)
 target_include_directories(concerto_comm_inproc PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
 concerto_precompile(concerto_comm_inproc -Og)
 

@@ -50,20 +50,42 @@ enum class Purpose : std::uint32_t {
 };
 [[nodiscard]] std::string_view to_string(Purpose purpose) noexcept;
 
+enum class OperationKind : std::uint8_t {
+  kExchange,
+  kAllGather,
+  kGather,
+  kBroadcast,
+  kBarrier,
+  kAllToAll,
+  kTransfer,   ///< A send, and the receive that it meets.
+  kInPlace,    ///< An exchange between GPUs.
+  kAgreement,  ///< The announcement of several exchanges between GPUs.
+};
+
 /// Which operation of the run this is. Every rank derives it from (configuration, membership, step), never from
 /// what has arrived; ranks that meet with different tags fail with kMismatch rather than hang or mix bytes.
 struct OperationTag {
   std::uint32_t membership = 0;
   Purpose purpose = Purpose::kUserRows;
   std::uint64_t step = 0;
-  std::uint64_t index = 0;  ///< of the operation within its step
+  std::uint64_t index = 0;                        ///< of the operation within its step
+  OperationKind kind = OperationKind::kExchange;  ///< The communicator sets this field and the next.
+  std::uint64_t layout = 0;                       ///< A checksum of the root and the sizes, if all workers know them.
+
+  [[nodiscard]] OperationTag as(OperationKind new_kind, std::uint64_t new_layout = 0) const noexcept {
+    return {membership, purpose, step, index, new_kind, new_layout};
+  }
   friend bool operator==(const OperationTag&, const OperationTag&) = default;
 };
-/// "membership 1, step 12, rows of users, operation 3"
+/// Returns a text such as "all-gather (membership 1, step 12, user factors, operation 3)".
 [[nodiscard]] std::string to_string(const OperationTag& tag);
 
-enum class OperationKind : std::uint8_t { kAllGather, kGather, kBroadcast, kBarrier, kSend, kReceive, kAllToAll };
-[[nodiscard]] std::string_view to_string(OperationKind kind) noexcept;
+/// One worker's part of a round of data, by peer. An empty piece takes no message. Pieces to send may overlap. The
+/// piece for this worker itself is copied, unless both spans are the same memory.
+struct Pieces {
+  std::vector<std::span<const std::byte>> to;
+  std::vector<std::span<std::byte>> from;
+};
 
 enum class OperationState : std::uint8_t { kPending, kDone, kFailed };
 
@@ -80,15 +102,14 @@ using OperationHandle = std::shared_ptr<const Operation>;
 /// Why a communicator failed.
 struct CommFailure {
   Failure failure;  ///< its message names operation, tag and what was met
-  OperationKind kind = OperationKind::kBarrier;
-  OperationTag tag;
-  std::vector<Rank> suspects;  ///< possibly empty
+  OperationTag tag{};
+  std::vector<Rank> suspects{};  ///< possibly empty
 };
 
 struct CommCounters {
   std::uint64_t bytes_sent = 0;  ///< payload, to other ranks
   std::uint64_t bytes_received = 0;
-  std::uint64_t header_bytes_sent = 0;  ///< besides: what ranks tell each other of the operation that they are in
+  std::uint64_t messages_sent = 0;  ///< The number of messages between the hosts, with or without payload.
   std::uint64_t operations = 0;
   std::uint64_t interrupted_operations = 0;  ///< of these: pending when the communicator failed, or started later
 };
@@ -104,28 +125,33 @@ class Communicator {
   /// number that people read, and that stands in the messages of failures.
   [[nodiscard]] virtual Rank rank_at(Rank place) const noexcept { return place; }
 
-  // Starting operations. From one thread at a time. Those among all ranks end in the order in which they were started;
-  // the next ones begin while the first is under way. Buffers are host memory (nccl, unless staged: device memory,
-  // whose contents are ready when the stream that it was made with reaches the call). The time limit of an operation
-  // counts from the call: from the moment that this rank's inputs are ready.
+  // One thread at a time may start operations. The operations among all workers end in the order in which they were
+  // started, but they run at the same time. Buffers are host memory. The time limit counts from the call.
 
-  /// Every rank has the same layout of `buffer` and list of blocks; it fills those it owns, and afterwards all are
-  /// filled. Blocks may differ in size, be empty, and lie in any order; they do not overlap. Sends (size - 1) / size of
-  /// the bytes, as a ring does: the least possible for equal shares.
-  [[nodiscard]] virtual OperationHandle all_gather(const OperationTag& tag, std::span<std::byte> buffer,
-                                                   std::span<const GatherBlock> blocks) = 0;
+  /// Moves one round of data. All workers call it in the same order, and each knows only its own sizes. If a worker
+  /// sends a piece that its peer does not expect, the peer fails with kMismatch when the piece arrives. If it omits a
+  /// piece, the peer fails with kMismatch at its next message, or at the time limit.
+  [[nodiscard]] virtual OperationHandle exchange(const OperationTag& tag, const Pieces& pieces) = 0;
+
+  /// Every worker has the same layout of `buffer` and list of blocks. It fills those that it owns, and afterwards all
+  /// are filled. Blocks may differ in size, be empty, and lie in any order, but they must not overlap. If the blocks of
+  /// a worker are not adjacent, each of their runs takes an exchange.
+  [[nodiscard]] OperationHandle all_gather(const OperationTag& tag, std::span<std::byte> buffer,
+                                           std::span<const GatherBlock> blocks);
   /// `root` receives the bytes of all ranks, one after another in the order of ranks, of the sizes given (the same list
   /// on all ranks). `received` is used on the root only.
-  [[nodiscard]] virtual OperationHandle gather(const OperationTag& tag, Rank root, std::span<const std::byte> mine,
-                                               std::span<std::byte> received, std::span<const std::size_t> sizes) = 0;
+  [[nodiscard]] OperationHandle gather(const OperationTag& tag, Rank root, std::span<const std::byte> mine,
+                                       std::span<std::byte> received, std::span<const std::size_t> sizes);
   /// Every worker sends one piece to every worker, itself included. `sizes[from * size() + to]` is the size of a piece,
-  /// and the list is the same on all workers. `given` and `received` hold their pieces in the order of the workers. The
-  /// default implementation runs one gather for each worker.
-  [[nodiscard]] virtual OperationHandle all_to_all(const OperationTag& tag, std::span<const std::byte> given,
-                                                   std::span<std::byte> received, std::span<const std::size_t> sizes);
-  /// `buffer` of `root` reaches all ranks; its size is the same on all.
-  [[nodiscard]] virtual OperationHandle broadcast(const OperationTag& tag, Rank root, std::span<std::byte> buffer) = 0;
-  [[nodiscard]] virtual OperationHandle barrier(const OperationTag& tag) = 0;
+  /// and the list is the same on all workers. `given` and `received` hold their pieces in the order of the workers.
+  [[nodiscard]] OperationHandle all_to_all(const OperationTag& tag, std::span<const std::byte> given,
+                                           std::span<std::byte> received, std::span<const std::size_t> sizes);
+  /// `root` sends `buffer` to each other worker, whose buffer has the same size.
+  [[nodiscard]] OperationHandle broadcast(const OperationTag& tag, Rank root, std::span<std::byte> buffer);
+  [[nodiscard]] OperationHandle barrier(const OperationTag& tag);
+  /// Returns an empty piece to and from each worker.
+  [[nodiscard]] Pieces empty_pieces() const;
+
   /// The sends of a rank to another meet that one's receives from it in the order in which both start them; tags and
   /// sizes are compared. Sends and receives may cross each other and operations of all ranks. Other ranks take no part.
   [[nodiscard]] virtual OperationHandle send(const OperationTag& tag, Rank to, std::span<const std::byte> buffer) = 0;

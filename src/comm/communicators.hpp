@@ -41,8 +41,8 @@ struct GlooOptions {
 /// Connects rank `rank` of `size` with all others over TCP; blocks until all have come, at most for limits.connect.
 /// Nothing is encrypted and nobody is asked who they are: for networks that are trusted. kTimeout naming the ranks that
 /// did not come; kUnreachable, within seconds and naming the port; kConflict where the rank is taken; what the store
-/// answers. Error{kBadInput} for an interface or address that is not this machine's. Two connections a peer; at most
-/// six threads, one more for each direction of each peer that is sent to or received from.
+/// answers. Error{kBadInput} for an interface or address that is not this machine's. It uses one connection for each
+/// peer, and two threads.
 ///
 /// If any worker was built without Gloo, all use unencrypted channels instead, and the name is "channel".
 [[nodiscard]] Result<std::unique_ptr<Communicator>> make_gloo_communicator(Store& store, Rank rank, Rank size,
@@ -60,9 +60,8 @@ struct ChannelOptions {
 };
 
 /// As make_gloo_communicator over the connections of a network, which is what encrypts them and asks who peers are.
-/// `network` and `store` outlive it. kTimeout naming the ranks that did not come. Error: make_mesh's. One connection a
-/// peer; at most six threads besides the network's, one more for each direction of each peer that is sent to or
-/// received from. A sent message is copied once; a receiver that is late holds at most 4 MiB a peer and stream.
+/// `network` and `store` outlive it. kTimeout naming the ranks that did not come. Error: make_mesh's. It uses one
+/// connection for each peer, and one thread besides the network's.
 [[nodiscard]] Result<std::unique_ptr<Communicator>> make_channel_communicator(Network& network, Store& store,
                                                                               const ChannelOptions& options,
                                                                               const CommLimits& limits);
@@ -71,7 +70,6 @@ struct NcclOptions {
   std::string library;                   ///< file of libnccl; empty: it is looked for
   std::string cuda_runtime;              ///< file of libcudart; empty: it is looked for
   int device = 0;                        ///< one rank a device
-  void* stream = nullptr;                ///< cudaStream_t of the work that makes the inputs
   std::string prefix = "collectives/0";  ///< as in GlooOptions
   /// How long NCCL may take to give a communicator up before `on_hung_abort` is called, and to end one in order before
   /// it is given up.
@@ -80,11 +78,7 @@ struct NcclOptions {
   /// What ends the process when NCCL hangs: a device that may still write to memory is no longer in our hands. Unset:
   /// the process ends with a message.
   std::function<void(const std::string& what)> on_hung_abort;
-  std::string address{};  ///< of the hosts' own connections, as in GlooOptions
-  /// Transfers of this purpose go round: every rank starts as many sends as receives, and the k-th send of one meets
-  /// the k-th receive of another. Both are one operation among all ranks, which begins when the later of them is
-  /// started.
-  std::optional<Purpose> ring_purpose{};
+  std::string address{};             ///< of the hosts' own connections, as in GlooOptions
   std::optional<PortRange> ports{};  ///< of the hosts' own connections; NCCL takes any
   std::vector<std::string> hosts{};  ///< as in GlooOptions
   Formation formation{};
@@ -97,21 +91,12 @@ struct NcclOptions {
 /// Why make_nccl_communicator cannot be used on this machine; empty: it can, as far as libraries go.
 [[nodiscard]] std::string nccl_obstacle(const NcclOptions& options);
 
-/// As make_gloo_communicator, over devices: buffers are device memory. NCCL carries operations among all ranks and the
-/// transfers of `options.ring_purpose`, over one communicator and in one order; a Gloo communicator of the hosts
-/// carries their headers, and all other transfers. Counters of bytes are what a ring would send. NCCL does not say who
-/// is to blame: suspects are known of transfers and of hosts that are lost. Error{kUnsupported} where NCCL (2.26.2 or
-/// later), CUDA's runtime or the device is not there. One thread, besides NCCL's and Gloo's.
+/// Creates a communicator for workers that all compute on GPUs. Its `DeviceCollectives` use NCCL. Its other operations
+/// take host memory, and go over a Gloo communicator. With several workers, creation fails unless a test transfer
+/// between the GPUs succeeds. Throws Error{kUnsupported} if NCCL (2.26.2 or later), CUDA's runtime or the GPU is
+/// missing.
 [[nodiscard]] Result<std::unique_ptr<Communicator>> make_nccl_communicator(Store& store, Rank rank, Rank size,
                                                                            const NcclOptions& options,
                                                                            const CommLimits& limits);
-
-/// As make_nccl_communicator, but buffers are host memory, ready at the call, and `options.stream` is not used: what is
-/// given is copied through pinned memory (16 MiB) to memory of the device, and back from there. The latter grows to
-/// what operations under way at one time need, each its buffers' bytes rounded up to a power of two, and stays. Two
-/// threads more.
-[[nodiscard]] Result<std::unique_ptr<Communicator>> make_staged_nccl_communicator(Store& store, Rank rank, Rank size,
-                                                                                  const NcclOptions& options,
-                                                                                  const CommLimits& limits);
 
 }  // namespace concerto

@@ -26,8 +26,7 @@ struct InprocGroup {
   std::shared_ptr<InprocFaults> faults;
 };
 
-/// `size` communicators of one process that share memory; messages are copied by the threads that meet. It has the
-/// same schedules, headers and failures as over a network.
+/// Creates `size` communicators that share memory. They have the same protocol and failures as over a network.
 [[nodiscard]] InprocGroup make_inproc_group(Rank size, const CommLimits& limits);
 
 }  // namespace concerto

@@ -62,8 +62,28 @@ void RankSteps::all_gather(std::span<std::byte> buffer, std::span<const GatherBl
   if (ranks() > 1) wait(communicator_.all_gather(next_tag(), buffer, blocks));
 }
 
+/// A long buffer is first divided among the other workers, so that the root sends it only once.
 void RankSteps::broadcast(Rank root, std::span<std::byte> buffer) {
-  if (ranks() > 1) wait(communicator_.broadcast(next_tag(), root, buffer));
+  constexpr std::size_t kLongBytes = std::size_t{1} << 20U;
+  if (ranks() == 1) return;
+  if (buffer.size() < kLongBytes) return wait(communicator_.broadcast(next_tag(), root, buffer));
+  Pieces scatter = communicator_.empty_pieces();
+  Pieces spread = scatter;
+  const auto slice_of = [&](Rank worker) {
+    const data::Share share{worker - (worker > root ? 1U : 0U), ranks() - 1};
+    return buffer.first(share.end(buffer.size())).subspan(share.begin(buffer.size()));
+  };
+  for (Rank worker = 0; worker < ranks(); ++worker) {
+    if (worker == root) continue;
+    if (rank() == root) {
+      scatter.to[worker] = slice_of(worker);
+    } else {
+      spread.to[worker] = scatter.from[root] = slice_of(rank());
+      spread.from[worker] = slice_of(worker);
+    }
+  }
+  wait(communicator_.exchange(next_tag(), scatter), false);
+  wait(communicator_.exchange(next_tag(), spread));
 }
 
 void RankSteps::all_to_all(std::span<const std::byte> given, std::span<std::byte> received,

@@ -10,7 +10,6 @@
 #include "cluster/membership/group.hpp"
 #include "comm/abandonable_network.hpp"
 #include "comm/communicators.hpp"
-#include "comm/nccl/device_collectives.hpp"
 #include "comm/stores.hpp"
 #include "comm/tls/networks.hpp"
 
@@ -165,12 +164,10 @@ void RankConnections::connect(const JobEnvironment& job, Store& store, const Clu
     if (links.collectives == "nccl") {
       NcclOptions options = of_plan(NcclOptions{});
       options.address = address;
-      options.ring_purpose = Purpose::kItemParts;
       options.ports = ports;
       const auto connect_nccl = [&](const Formation& formation) {
         options.formation = formation;
-        return (links.are_all_on_gpus ? make_in_place_nccl_communicator : make_staged_nccl_communicator)(
-            store, plan.place, plan.size, options, plan.limits);
+        return make_nccl_communicator(store, plan.place, plan.size, options, plan.limits);
       };
       auto outcome = nccl_attempt_.emplace(plan.formation)
                          .run(store, plan.place, plan.size, plan.prefix, plan.limits, connect_nccl);

@@ -72,7 +72,7 @@ void find_device(RankPlace& place, const ClusterConfig& cluster, bool computes_o
   place.uses_gpu = computes_on_gpu;
   if (cluster.collectives == "gloo" || cluster.collectives == "channel") {
     place.no_device = "NCCL was not requested";
-  } else if (cluster.collectives == "auto" && !computes_on_gpu) {
+  } else if (!computes_on_gpu) {
     place.no_device = "the worker does not use a GPU";
   } else {
     try {
@@ -93,7 +93,8 @@ CollectivesChoice choose_collectives(const ClusterConfig& cluster, const std::ve
     if (is_vacant(place)) continue;
     if (place.device.empty()) {
       const std::string why = fmt::format("rank {} on {}: {}", rank, place.host, place.no_device);
-      if (is_asked_for) throw Error(ErrorCode::kUnsupported, why, where);
+      if (is_asked_for)
+        throw Error(ErrorCode::kUnsupported, why + R"(; set it to "auto" to train without NCCL)", where);
       return {"gloo", why};
     }
     const auto [other, is_first] = users.try_emplace({place.network, place.device}, rank);

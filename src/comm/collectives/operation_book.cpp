@@ -1,97 +1,71 @@
 // Operations, pending and ended, and the communicator's one failure.
 #include "comm/collectives/operation_book.hpp"
 
+#include <ranges>
 #include <utility>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "base/check.hpp"
-#include "comm/collectives/operation_header.hpp"
 
 namespace concerto {
 
-Record OperationBook::open(OperationKind kind, const OperationTag& tag) {
-  auto record = std::make_shared<OperationRecord>(kind, tag, OperationRecord::Clock::now() + limits_.operation);
-  operations_.fetch_add(1, std::memory_order_relaxed);
-  std::function<void()> notify;
-  {
-    const std::lock_guard lock(mutex_);
-    if (!failure_) {
-      pending_.push_back(record);
-      changed_.notify_all();
-      return record;
-    }
-    ++interrupted_;
-    record->state_.store(OperationState::kFailed, std::memory_order_release);
-    notify = notify_;
+Record OperationBook::open(const OperationTag& tag) {
+  auto record = std::make_shared<OperationRecord>(tag, OperationRecord::Clock::now() + limits_.operation);
+  std::unique_lock lock(mutex_);
+  ++counters_.operations;
+  if (failure_) {
+    ++counters_.interrupted_operations;
+    record->state_ = OperationState::kFailed;
+    announce_change(lock);
+  } else {
+    pending_.push_back(record);
   }
-  if (notify) notify();
   return record;
 }
 
-void OperationBook::end_executed() {
-  bool is_blocked = false;  // by an operation among all ranks that has not been executed
-  std::erase_if(pending_, [&](const Record& record) {
-    const bool ends = record->is_executed_ && !(record->is_ordered() && is_blocked);
-    is_blocked = is_blocked || (record->is_ordered() && !record->is_executed_);
-    if (ends)
-      record->state_.store(has_lost_order_ && record->is_ordered() ? OperationState::kFailed : OperationState::kDone,
-                           std::memory_order_release);
-    return ends;
-  });
+void OperationBook::announce_change(std::unique_lock<std::mutex>& lock) {
+  const std::function<void()> notify = notify_;
+  lock.unlock();
+  changed_.notify_all();
+  if (notify) notify();
 }
 
 void OperationBook::complete(const Record& record) {
-  std::function<void()> notify;
-  {
-    const std::lock_guard lock(mutex_);
-    CONCERTO_CHECK(record->state() == OperationState::kPending && !record->is_executed_, "an operation ends twice");
-    record->is_executed_ = true;
-    end_executed();
-    notify = notify_;
-    changed_.notify_all();
-  }
-  if (notify) notify();
+  std::unique_lock lock(mutex_);
+  record->is_executed_ = true;
+  bool is_blocked = false;  // An earlier operation among all workers is still running.
+  std::erase_if(pending_, [&](const Record& one) {
+    const bool is_ordered = one->tag_.kind != OperationKind::kTransfer;
+    is_blocked = is_blocked || (is_ordered && !one->is_executed_);
+    const bool ends = is_ordered ? !is_blocked : one->is_executed_;
+    if (ends) one->state_ = OperationState::kDone;
+    return ends;
+  });
+  announce_change(lock);
 }
 
-void OperationBook::drop(const Record& record) {
-  CONCERTO_CHECK(failed(), "an operation is dropped and nothing has failed");
-  std::function<void()> notify;
-  {
-    const std::lock_guard lock(mutex_);
-    CONCERTO_CHECK(record->state() == OperationState::kPending, "an operation ends twice");
-    record->state_.store(OperationState::kFailed, std::memory_order_release);
-    std::erase(pending_, record);
-    has_lost_order_ = has_lost_order_ || record->is_ordered();
-    end_executed();
-    notify = notify_;
-    changed_.notify_all();
-  }
-  if (notify) notify();
-}
-
-bool OperationBook::fail_locked(CommFailure failure) {
-  if (failure_) return false;
-  failure_ = std::move(failure);
-  interrupted_ += pending_.size();
-  failed_.store(true, std::memory_order_release);
-  changed_.notify_all();
-  return true;
+void OperationBook::drop_all() {
+  CONCERTO_CHECK(failed(), "operations are dropped although nothing has failed");
+  std::unique_lock lock(mutex_);
+  if (pending_.empty()) return;
+  for (const Record& record : std::exchange(pending_, {})) record->state_ = OperationState::kFailed;
+  announce_change(lock);
 }
 
 bool OperationBook::fail(CommFailure failure) {
-  const std::lock_guard lock(mutex_);
-  return fail_locked(std::move(failure));
+  const std::scoped_lock lock(mutex_);
+  if (failure_) return false;
+  failure_ = std::move(failure);
+  counters_.interrupted_operations += pending_.size();
+  failed_.store(true, std::memory_order_release);
+  return true;
 }
 
-bool OperationBook::fail(const OperationRecord& record, FailureKind kind, const std::string& what,
+bool OperationBook::fail(const OperationTag& tag, FailureKind kind, const std::string& what,
                          std::vector<Rank> suspects) {
-  CommFailure failure;
-  failure.failure = {kind, fmt::format("{}: {}", describe(record.kind(), record.tag()), what)};
-  failure.kind = record.kind();
-  failure.tag = record.tag();
-  failure.suspects = std::move(suspects);
-  return fail(std::move(failure));
+  return fail({{kind, fmt::format("{}: {}", to_string(tag), what)}, tag, std::move(suspects)});
 }
 
 std::optional<CommFailure> OperationBook::failure() const {
@@ -116,55 +90,39 @@ void OperationBook::set_notify(std::function<void()> notify) {
   notify_ = std::move(notify);
 }
 
-bool OperationBook::expire_locked() {
-  if (failure_ || pending_.empty() || OperationRecord::Clock::now() < extended(pending_.front()->deadline()))
-    return false;
-  const OperationRecord& oldest = *pending_.front();
-  CommFailure late;
-  late.kind = oldest.kind();
-  late.tag = oldest.tag();
-  std::string whom = "not completed";
-  if (const Rank awaited = oldest.awaited(); awaited != kNoRank) {
-    whom = fmt::format("no data from rank {}", formation_.rank_at(awaited));
-    late.suspects = {awaited};
-  }
-  late.failure.kind = FailureKind::kTimeout;
-  late.failure.message =
-      fmt::format("{}: {} within {} ms", describe(oldest.kind(), oldest.tag()), whom, limits_.operation.count());
-  return fail_locked(std::move(late));
-}
-
-void OperationBook::expire() {
-  const std::lock_guard lock(mutex_);
-  (void)expire_locked();
-}
-
-bool OperationBook::watch_deadlines() {
+OperationRecord::Clock::time_point OperationBook::expire(
+    const std::function<std::vector<Rank>(const Record&)>& awaited) {
+  const auto now = OperationRecord::Clock::now();
   std::unique_lock lock(mutex_);
-  while (!failure_ && !closed_ && !expire_locked()) {
-    if (pending_.empty()) {
-      changed_.wait(lock);
-    } else {
-      changed_.wait_until(lock, extended(pending_.front()->deadline()));
-    }
-  }
-  return failure_.has_value();
+  if (pending_.empty()) return now + limits_.operation;
+  const Record oldest = pending_.front();
+  lock.unlock();
+  // Progress is looked up only when it matters, because the lookup may take a lock.
+  const auto deadline = now < oldest->deadline_ ? oldest->deadline_ : extended(oldest->deadline_);
+  if (now < deadline) return deadline;
+  const std::vector<Rank> suspects = awaited(oldest);
+  const auto ranks = suspects | std::views::transform([&](Rank place) { return formation_.rank_at(place); });
+  const std::string what =
+      suspects.empty() ? "not completed" : fmt::format("no data from rank {}", fmt::join(ranks, " or rank "));
+  fail(oldest->tag_, FailureKind::kTimeout, fmt::format("{} within {} ms", what, limits_.operation.count()), suspects);
+  return now;
 }
 
-void OperationBook::close() {
-  const std::lock_guard lock(mutex_);
-  closed_ = true;
-  changed_.notify_all();
+void OperationBook::count_bytes(OperationRecord& record, std::uint64_t sent, std::uint64_t received) {
+  const std::scoped_lock lock(mutex_);
+  record.moved_ += sent + received;
+  counters_.bytes_sent += sent;
+  counters_.bytes_received += received;
+}
+
+void OperationBook::count_messages(std::uint64_t messages) {
+  const std::scoped_lock lock(mutex_);
+  counters_.messages_sent += messages;
 }
 
 CommCounters OperationBook::counters() const noexcept {
-  CommCounters counters;
-  counters.bytes_sent = sent_.load(std::memory_order_relaxed);
-  counters.bytes_received = received_.load(std::memory_order_relaxed);
-  counters.header_bytes_sent = headers_.load(std::memory_order_relaxed);
-  counters.operations = operations_.load(std::memory_order_relaxed);
-  counters.interrupted_operations = interrupted_;
-  return counters;
+  const std::scoped_lock lock(mutex_);
+  return counters_;
 }
 
 }  // namespace concerto

@@ -31,32 +31,19 @@ namespace concerto {
 class OperationRecord final : public Operation {
  public:
   using Clock = std::chrono::steady_clock;
-  OperationRecord(OperationKind kind, const OperationTag& tag, Clock::time_point deadline)
-      : kind_(kind), tag_(tag), deadline_(deadline) {}
+  OperationRecord(const OperationTag& tag, Clock::time_point deadline) : tag_(tag), deadline_(deadline) {}
 
   [[nodiscard]] OperationState state() const noexcept override { return state_.load(std::memory_order_acquire); }
   [[nodiscard]] std::uint64_t bytes_moved() const noexcept override { return moved_.load(std::memory_order_relaxed); }
 
-  [[nodiscard]] OperationKind kind() const noexcept { return kind_; }
-  /// Operations among all ranks end in the order in which they were opened.
-  [[nodiscard]] bool is_ordered() const noexcept {
-    return kind_ != OperationKind::kSend && kind_ != OperationKind::kReceive;
-  }
   [[nodiscard]] const OperationTag& tag() const noexcept { return tag_; }
-  [[nodiscard]] Clock::time_point deadline() const noexcept { return deadline_; }
-  void add_moved(std::uint64_t bytes) noexcept { moved_.fetch_add(bytes, std::memory_order_relaxed); }
-  /// For whom its execution waits at the moment: whom to suspect at the deadline. kNoRank: nobody in particular.
-  void set_awaited(Rank peer) noexcept { awaited_.store(peer, std::memory_order_relaxed); }
-  [[nodiscard]] Rank awaited() const noexcept { return awaited_.load(std::memory_order_relaxed); }
 
  private:
   friend class OperationBook;
-  const OperationKind kind_;
   const OperationTag tag_;
   const Clock::time_point deadline_;
   std::atomic<OperationState> state_{OperationState::kPending};
   std::atomic<std::uint64_t> moved_{0};
-  std::atomic<Rank> awaited_{kNoRank};
   bool is_executed_ = false;  ///< and waits for those before it; guarded by the book
 };
 using Record = std::shared_ptr<OperationRecord>;
@@ -71,16 +58,16 @@ class OperationBook {
   [[nodiscard]] const Formation& formation() const noexcept { return formation_; }
 
   /// A new operation: pending, or failed where the communicator has failed.
-  [[nodiscard]] Record open(OperationKind kind, const OperationTag& tag);
+  [[nodiscard]] Record open(const OperationTag& tag);
   /// Its execution has ended well. One among all ranks is done once those before it are, and fails if one of them does.
   void complete(const Record& record);
-  /// Its execution has ended because the communicator has failed.
-  void drop(const Record& record);
+  /// Fails all pending operations. The communicator must have failed, and must have stopped using their buffers.
+  void drop_all();
 
   /// True if this is the communicator's failure, false if it had one.
   bool fail(CommFailure failure);
   /// A failure of this kind in this operation: "KIND (TAG): what".
-  bool fail(const OperationRecord& record, FailureKind kind, const std::string& what, std::vector<Rank> suspects);
+  bool fail(const OperationTag& tag, FailureKind kind, const std::string& what, std::vector<Rank> suspects = {});
   [[nodiscard]] bool failed() const noexcept { return failed_.load(std::memory_order_acquire); }
   [[nodiscard]] std::optional<CommFailure> failure() const;
   [[nodiscard]] bool has_pending() const;
@@ -94,24 +81,18 @@ class OperationBook {
   [[nodiscard]] OperationRecord::Clock::time_point extended(OperationRecord::Clock::time_point deadline) const {
     return limits_.last_progress ? std::max(deadline, limits_.last_progress() + limits_.operation) : deadline;
   }
-  /// If an operation is past its deadline, that is the communicator's failure.
-  void expire();
-  /// Blocks until an operation is past its deadline, which then is the communicator's failure, or the communicator has
-  /// failed otherwise, or the book is closed: false only then.
-  bool watch_deadlines();
-  /// Ends watch_deadlines().
-  void close();
+  /// Fails the communicator if an operation is past its deadline, and suspects the workers that `awaited` returns for
+  /// it. Returns the earliest time at which an operation can expire, including those that have not been opened yet.
+  OperationRecord::Clock::time_point expire(const std::function<std::vector<Rank>(const Record&)>& awaited);
 
-  void count_sent(std::uint64_t payload) noexcept { sent_.fetch_add(payload, std::memory_order_relaxed); }
-  void count_received(std::uint64_t payload) noexcept { received_.fetch_add(payload, std::memory_order_relaxed); }
-  void count_header(std::uint64_t bytes) noexcept { headers_.fetch_add(bytes, std::memory_order_relaxed); }
+  /// Counts payload of an operation.
+  void count_bytes(OperationRecord& record, std::uint64_t sent, std::uint64_t received);
+  void count_messages(std::uint64_t messages);
   [[nodiscard]] CommCounters counters() const noexcept;
 
  private:
-  /// Of what has been executed, all that need not wait for another; called with the lock held.
-  void end_executed();
-  bool fail_locked(CommFailure failure);
-  bool expire_locked();
+  /// Releases the lock, and then tells the waiting threads and the callback that an operation has ended.
+  void announce_change(std::unique_lock<std::mutex>& lock);
 
   const CommLimits limits_;
   const Formation formation_;
@@ -120,14 +101,8 @@ class OperationBook {
   std::deque<Record> pending_;  ///< in the order in which they were opened, which is that of their deadlines
   std::optional<CommFailure> failure_;
   std::function<void()> notify_;
-  bool has_lost_order_ = false;  ///< an operation among all ranks was dropped: none after it is done
-  bool closed_ = false;
   std::atomic<bool> failed_{false};
-  std::atomic<std::uint64_t> sent_{0};
-  std::atomic<std::uint64_t> received_{0};
-  std::atomic<std::uint64_t> headers_{0};
-  std::atomic<std::uint64_t> operations_{0};
-  std::atomic<std::uint64_t> interrupted_{0};
+  CommCounters counters_;
 };
 
 }  // namespace concerto

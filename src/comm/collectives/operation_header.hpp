@@ -1,54 +1,46 @@
-// What ranks tell each other before the bytes of an operation move: which operation they think it is.
-//
-// One header goes each way between a rank and each of its peers in an operation, in operations among all ranks also
-// between neighbours of the ring of ranks, whoever else it talks to: wherever ranks disagree, some two neighbours do,
-// and both see it. No payload is received before the header of its sender has been found to agree, so that sizes that
-// differ can neither write past a buffer nor wait for bytes that nobody sends.
+// The header with which a worker tells a peer which operation it has started, and how many bytes it sends and expects.
 #pragma once
 
-#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <vector>
 
 #include "concerto/base/ids.hpp"
 
-#include "base/result.hpp"
 #include "comm/communicator.hpp"
 #include "comm/formation.hpp"
 
 namespace concerto {
 
+/// A worker's part in an operation. Operations of one role meet those of the peer in the order in which they start.
+enum class OperationRole : std::uint8_t { kRound, kSender, kReceiver };
+
 struct OperationHeader {
-  OperationKind kind = OperationKind::kBarrier;  ///< kSend on both sides of a transfer between two ranks
-  Rank root = 0;                                 ///< of a gather or broadcast; the sender of a transfer; else 0
-  Rank sender = 0;                               ///< of this header
   OperationTag tag;
-  std::uint64_t bytes = 0;   ///< all payload of the operation
-  std::uint64_t layout = 0;  ///< a digest of how it is divided
-  std::uint64_t group = 0;   ///< which group of ranks: a digest of its name
+  OperationRole role = OperationRole::kRound;
+  std::uint64_t round = 0;  ///< Counts the exchanges of the communicator from 1. It is 0 for a send or a receive.
+  std::uint64_t gives = 0;  ///< The size of the piece for the peer.
+  std::uint64_t takes = 0;  ///< The size of the piece from the peer.
   friend bool operator==(const OperationHeader&, const OperationHeader&) = default;
 };
 
-inline constexpr std::size_t kHeaderBytes = 72;
-using HeaderBytes = std::array<std::byte, kHeaderBytes>;
+inline constexpr std::size_t kHeaderBytes = 58;
+/// A piece of up to this size travels in the same message as its header, without waiting for the receiver.
+inline constexpr std::size_t kShortPieceBytes = std::size_t{64} << 10U;
 
-/// Little-endian, fixed places, the last eight bytes a checksum of those before.
-[[nodiscard]] HeaderBytes encode(const OperationHeader& header) noexcept;
-/// Nothing for bytes that encode() did not make.
-[[nodiscard]] std::optional<OperationHeader> decode(const HeaderBytes& bytes) noexcept;
+[[nodiscard]] constexpr bool is_short_piece(std::uint64_t bytes) noexcept {
+  return bytes <= kShortPieceBytes;
+}
 
-/// The digest of an all-gather's blocks within a buffer, or of the sizes of a gather.
-[[nodiscard]] std::uint64_t layout_digest(std::size_t buffer_bytes, std::span<const GatherBlock> blocks);
-[[nodiscard]] std::uint64_t layout_digest(std::span<const std::size_t> sizes);
+/// Returns the message that holds `header`, followed by `piece` if that is short.
+[[nodiscard]] std::vector<std::byte> encode(const OperationHeader& header, std::span<const std::byte> piece);
+/// Returns the header of such a message, or nullopt if the message is invalid.
+[[nodiscard]] std::optional<OperationHeader> decode(std::span<const std::byte> message) noexcept;
 
-/// Nothing if `received`, from `peer`, belongs to the same operation as `mine`; else kMismatch, naming both ranks and
-/// both operations, or kCorrupt.
-[[nodiscard]] std::optional<Failure> disagreement(const OperationHeader& mine, const HeaderBytes& received, Rank peer,
-                                                  const Formation& formation = {});
-
-/// "all-gather (epoch 1, step 12, table 0, operation 3)"
-[[nodiscard]] std::string describe(OperationKind kind, const OperationTag& tag);
+/// Returns a failure of the kind kMismatch, unless the headers of worker `self` and of `peer` belong together.
+[[nodiscard]] std::optional<CommFailure> disagreement(const OperationHeader& mine, const OperationHeader& theirs,
+                                                      Rank self, Rank peer, const Formation& formation);
 
 }  // namespace concerto

@@ -1,13 +1,8 @@
-// What carries the messages of schedules between ranks: the part of a communicator that inproc and gloo do not share.
-//
-// Messages are matched, not stored: a sent one goes when the other side has a place for it, into that place. What is
-// posted to one peer on one stream is matched in order with what that peer posts on the same stream. A transport checks
-// nothing: sizes agree because headers did (operation_header.hpp).
+// A transport carries messages between the hosts of a communicator. It knows nothing of operations.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <span>
 #include <string>
 #include <vector>
@@ -16,68 +11,41 @@
 
 namespace concerto {
 
-/// Sequences of messages between two ranks that do not wait for each other.
-enum class Stream : std::uint8_t {
-  kSenderHeader,    ///< from who sends to who receives
-  kReceiverHeader,  ///< the other way
-  kTransferData,
-  kFirstGroup,  ///< from here on two for each group lane: headers, data
+/// Tells the receiver what a message holds.
+enum class MessageKind : std::uint8_t {
+  kHeader,           ///< An `OperationHeader`, followed by the piece if that is short.
+  kRoundSegment,     ///< The next bytes of a long piece of an exchange.
+  kTransferSegment,  ///< The next bytes of a long piece of a send.
 };
 
-/// Operations among all ranks go by so many lanes in turn: while the bytes of one are on their way the headers and the
-/// first messages of the next ones are exchanged, so that a link with delay or a long queue does not run empty between
-/// two operations.
-inline constexpr std::uint8_t kGroupLanes = 4;
-
-[[nodiscard]] constexpr Stream group_header(std::uint8_t lane) noexcept {
-  return static_cast<Stream>(static_cast<std::uint8_t>(Stream::kFirstGroup) + 2 * lane);
-}
-/// Messages of payload, rather than headers.
-[[nodiscard]] constexpr bool carries_data(Stream stream) noexcept {
-  const auto number = static_cast<std::uint8_t>(stream);
-  const auto first = static_cast<std::uint8_t>(Stream::kFirstGroup);
-  return stream == Stream::kTransferData || (number >= first && (number - first) % 2 == 1);
-}
-[[nodiscard]] constexpr Stream group_data(std::uint8_t lane) noexcept {
-  return static_cast<Stream>(static_cast<std::uint8_t>(group_header(lane)) + 1);
-}
-
-enum class LinkStatus : std::uint8_t {
-  kDone,
-  kInterrupted,
-  kLost,  ///< the connection has ended
+struct TransportMessage {
+  Rank peer = 0;
+  MessageKind kind = MessageKind::kHeader;
+  std::span<const std::byte> bytes;  ///< Never empty. They stay valid until `on_sent`.
 };
 
-/// One lane's messages with one peer. For one thread at a time, but for interrupt().
-class Link {
+/// A transport calls these functions from any thread, even from within `Transport::send`. They do not wait for peers.
+class TransportEvents {
  public:
-  /// Afterwards no memory that was posted is touched any more.
-  virtual ~Link() = default;
-  /// Never block. kLost, or kDone: posted.
-  [[nodiscard]] virtual LinkStatus post_send(Stream stream, std::span<const std::byte> bytes) = 0;
-  [[nodiscard]] virtual LinkStatus post_receive(Stream stream, std::span<std::byte> bytes) = 0;
-  /// Until one more of what was posted is complete than has been waited for; what was complete before the connection
-  /// ended still counts. A sent message is complete when its memory is no longer needed.
-  [[nodiscard]] virtual LinkStatus wait_send() = 0;
-  [[nodiscard]] virtual LinkStatus wait_receive() = 0;
-  /// Ends a wait of any other thread, or else the next one, with kInterrupted. From any thread.
-  virtual void interrupt() noexcept = 0;
-  /// After kLost: why, in the transport's words.
-  [[nodiscard]] virtual std::string loss() const = 0;
+  virtual ~TransportEvents() = default;
+  /// Returns the memory for the next message from `peer`. If it is empty, the message is invalid and is dropped.
+  [[nodiscard]] virtual std::span<std::byte> place_for(Rank peer, MessageKind kind, std::size_t bytes) = 0;
+  /// Reports that this memory has been filled.
+  virtual void on_received(Rank peer, MessageKind kind) = 0;
+  /// Reports that the transport no longer needs the bytes of the oldest message to `peer`.
+  virtual void on_sent(Rank peer) = 0;
+  virtual void on_lost(Rank peer, const std::string& why) = 0;
 };
 
-/// The connections of one rank with all others.
+/// The connections of one worker with all others. The messages to a peer arrive in order.
 class Transport {
  public:
   virtual ~Transport() = default;
-  [[nodiscard]] virtual std::unique_ptr<Link> link(Rank peer) = 0;
-  /// The ranks whose connections have ended. From any thread.
-  [[nodiscard]] virtual std::vector<Rank> lost_peers() = 0;
-  /// Ends all connections; links must be gone. What was sent still arrives. Once.
+  /// Queues the messages, and does not wait. Calls do not overlap with each other or with `close`.
+  virtual void send(std::vector<TransportMessage> messages) = 0;
+  /// Ends all connections. Messages that have been reported as sent still arrive. After it returns, the transport
+  /// reports no event and touches no message. It must not be called from an event.
   virtual void close() noexcept = 0;
 };
-
-/// For a group of one rank: nothing to connect, nothing to carry.
-[[nodiscard]] std::unique_ptr<Transport> no_transport();
 
 }  // namespace concerto

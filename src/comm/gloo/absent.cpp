@@ -10,7 +10,7 @@ bool has_gloo() noexcept {
   return false;
 }
 
-std::unique_ptr<GlooTransport> GlooTransport::open(Rank /*rank*/, Rank /*size*/) {
+std::unique_ptr<GlooTransport> GlooTransport::open(Rank /*rank*/, Rank /*size*/, TransportEvents& /*events*/) {
   throw Error(ErrorCode::kUnsupported, "this build has no Gloo");
 }
 

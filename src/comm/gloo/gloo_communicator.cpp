@@ -17,11 +17,10 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/ids.hpp"
 
-#include "base/check.hpp"
 #include "base/checksum.hpp"
 #include "base/codec/little_endian.hpp"
 #include "base/result.hpp"
-#include "comm/collectives/scheduled_communicator.hpp"
+#include "comm/collectives/host_communicator.hpp"
 #include "comm/communicators.hpp"
 #include "comm/gloo/gloo_transport.hpp"
 #include "comm/gloo/plain_channels.hpp"
@@ -33,7 +32,7 @@ namespace concerto {
 namespace {
 
 /// Opens the TCP connections that Gloo then uses. Each worker listens on one port. Workers with higher rank numbers
-/// connect to it and send their rank number and the index of the connection (`way`). Each connection is held until the
+/// connect to it and send their rank number. Each connection is held until the
 /// listening worker asks for it.
 class PeerConnector {
  public:
@@ -45,10 +44,10 @@ class PeerConnector {
 
   /// Connects to the lower-numbered worker at `address`. The operating system completes the connection even if that
   /// worker is busy.
-  [[nodiscard]] Result<Socket> connect_to(const std::string& address, std::uint8_t way, Deadline deadline) const;
-  /// Waits for connection number `way` from the higher-numbered worker `peer`. Connections from unknown clients do not
+  [[nodiscard]] Result<Socket> connect_to(const std::string& address, Deadline deadline) const;
+  /// Waits for the connection from the higher-numbered worker `peer`. Connections from unknown clients do not
   /// block the wait.
-  [[nodiscard]] Result<Socket> accept_from(Rank peer, std::uint8_t way, Deadline deadline);
+  [[nodiscard]] Result<Socket> accept_from(Rank peer, Deadline deadline);
 
  private:
   void read_identification(Socket caller);
@@ -58,7 +57,7 @@ class PeerConnector {
   std::stop_token stop_;
   Socket listener_;
   std::vector<Socket> unidentified_;  ///< Accepted connections that have not yet identified themselves.
-  std::map<std::pair<Rank, std::uint8_t>, Socket> waiting_;
+  std::map<Rank, Socket> waiting_;
 };
 
 PeerConnector::PeerConnector(const std::string& address, std::uint64_t group, Rank self, std::stop_token stop)
@@ -68,27 +67,26 @@ PeerConnector::PeerConnector(const std::string& address, std::uint64_t group, Ra
   listener_ = std::move(listener).value();
 }
 
-Result<Socket> PeerConnector::connect_to(const std::string& address, std::uint8_t way, Deadline deadline) const {
+Result<Socket> PeerConnector::connect_to(const std::string& address, Deadline deadline) const {
   Result<Socket> connection = Socket::connect(address, deadline, stop_);
   if (!connection) return connection;
   std::vector<std::byte> name;
-  append_numbers(name, group_, self_, way);
+  append_numbers(name, group_, self_);
   const Result<void> said = connection.value().write({reinterpret_cast<const char*>(name.data()), name.size()});
   if (!said) return said.failure();
   return connection;
 }
 
 void PeerConnector::read_identification(Socket caller) {
-  const Result<std::string> name = caller.read(sizeof group_ + sizeof self_ + 1, std::chrono::steady_clock::now());
+  const Result<std::string> name = caller.read(sizeof group_ + sizeof self_, std::chrono::steady_clock::now());
   if (!name) return;
   LittleEndianReader in(std::as_bytes(std::span(name.value())));
   if (in.number<std::uint64_t>() != group_) return;
-  const auto peer = in.number<Rank>();
-  waiting_.try_emplace({peer, in.number<std::uint8_t>()}, std::move(caller));
+  waiting_.try_emplace(in.number<Rank>(), std::move(caller));
 }
 
-Result<Socket> PeerConnector::accept_from(Rank peer, std::uint8_t way, Deadline deadline) {
-  while (!waiting_.contains({peer, way})) {
+Result<Socket> PeerConnector::accept_from(Rank peer, Deadline deadline) {
+  while (!waiting_.contains(peer)) {
     std::vector<const Socket*> sockets;
     sockets.reserve(unidentified_.size() + 1);
     for (const Socket& caller : unidentified_) sockets.push_back(&caller);
@@ -105,7 +103,7 @@ Result<Socket> PeerConnector::accept_from(Rank peer, std::uint8_t way, Deadline 
     if (!caller) return caller;
     unidentified_.push_back(std::move(caller).value());
   }
-  return std::move(waiting_.extract({peer, way}).mapped());
+  return std::move(waiting_.extract(peer).mapped());
 }
 
 /// A worker that was built without Gloo appends this to the address that it announces.
@@ -140,8 +138,9 @@ Result<void> greet(const Socket& connection, Deadline deadline, const std::stop_
 
 /// All ranks go through their peers in ascending order, which takes twice as many turns as there are ranks. Returns
 /// null to all workers if one of them has no Gloo.
-Result<std::unique_ptr<Transport>> connect_all(Store& store, Rank rank, Rank size, std::uint64_t group,
-                                               const GlooOptions& options, const CommLimits& limits) {
+Result<std::unique_ptr<Transport>> connect_all(Store& store, Rank rank, Rank size, const GlooOptions& options,
+                                               const CommLimits& limits, TransportEvents& events) {
+  const std::uint64_t group = checksum(std::as_bytes(std::span(options.prefix)));
   const Formation& formation = options.formation;
   Deadline deadline = std::chrono::steady_clock::now() + limits.arrival + limits.connect;
   const auto reach_limit = std::min(limits.connect, limits.reach);
@@ -154,28 +153,26 @@ Result<std::unique_ptr<Transport>> connect_all(Store& store, Rank rank, Rank siz
   if (std::ranges::any_of(addresses.value(), [](const std::string& one) { return one.ends_with(kWithoutGloo); })) {
     return std::unique_ptr<Transport>();
   }
-  auto transport = GlooTransport::open(rank, size);
+  auto transport = GlooTransport::open(rank, size, events);
   deadline = std::min(deadline, std::chrono::steady_clock::now() + limits.connect);
   const PipeSignalBlock block;
   for (Rank peer = 0; peer < size; ++peer) {
     if (peer == rank) continue;
     const Rank lower = std::min(peer, rank);
     const std::string& place = addresses.value()[lower];
-    for (std::uint8_t way = 0; way < GlooTransport::kWays; ++way) {
-      Result<Socket> connection =
-          peer < rank ? introductions.connect_to(place, way, std::chrono::steady_clock::now() + reach_limit)
-                      : introductions.accept_from(peer, way, deadline);
-      if (!connection) {
-        return not_connected(formation.rank_at(std::max(peer, rank)), formation.rank_at(lower), options.hosts, place,
-                             connection.failure().message);
-      }
-      Result<void> made = greet(connection.value(), deadline, formation.stop);
-      if (made) made = transport->adopt(peer, way, std::move(connection).value());
-      if (made) continue;
-      const std::string name = rank_name(formation.rank_at(peer), options.hosts);
-      return Failure{.kind = made.failure().kind,
-                     .message = fmt::format("cannot connect to {}: {}", name, made.failure().message)};
+    Result<Socket> connection = peer < rank
+                                    ? introductions.connect_to(place, std::chrono::steady_clock::now() + reach_limit)
+                                    : introductions.accept_from(peer, deadline);
+    if (!connection) {
+      return not_connected(formation.rank_at(std::max(peer, rank)), formation.rank_at(lower), options.hosts, place,
+                           connection.failure().message);
     }
+    Result<void> made = greet(connection.value(), deadline, formation.stop);
+    if (made) made = transport->adopt(peer, std::move(connection).value());
+    if (made) continue;
+    const std::string name = rank_name(formation.rank_at(peer), options.hosts);
+    return Failure{.kind = made.failure().kind,
+                   .message = fmt::format("cannot connect to {}: {}", name, made.failure().message)};
   }
   return std::unique_ptr<Transport>(std::move(transport));
 }
@@ -184,21 +181,17 @@ Result<std::unique_ptr<Transport>> connect_all(Store& store, Rank rank, Rank siz
 
 Result<std::unique_ptr<Communicator>> make_gloo_communicator(Store& store, Rank rank, Rank size,
                                                              const GlooOptions& options, const CommLimits& limits) {
-  CONCERTO_CHECK(rank < size, "a rank outside its group");
-  const std::uint64_t group = checksum(std::as_bytes(std::span(options.prefix)));
-  std::unique_ptr<Transport> transport = no_transport();
+  auto communicator = std::make_unique<HostCommunicator>(rank, size, limits, options.formation);
   bool uses_gloo = has_gloo();
+  Result<std::unique_ptr<Transport>> transport = std::unique_ptr<Transport>();
   if (size > 1) {
-    auto connected = connect_all(store, rank, size, group, options, limits);
-    if (connected && !connected.value()) {
-      uses_gloo = false;
-      connected = connect_plain_channels(store, rank, size, options, limits);
-    }
-    if (!connected) return options.formation.stop.stop_requested() ? called_off() : connected.failure();
-    transport = std::move(connected).value();
+    transport = connect_all(store, rank, size, options, limits, *communicator);
+    uses_gloo = !transport || transport.value() != nullptr;
+    if (!uses_gloo) transport = connect_plain_channels(store, rank, size, options, limits, *communicator);
+    if (!transport) return options.formation.stop.stop_requested() ? called_off() : transport.failure();
   }
-  return std::unique_ptr<Communicator>(std::make_unique<ScheduledCommunicator>(
-      uses_gloo ? "gloo" : "channel", rank, size, group, std::move(transport), limits, options.formation));
+  communicator->attach(uses_gloo ? "gloo" : "channel", std::move(transport).value());
+  return std::unique_ptr<Communicator>(std::move(communicator));
 }
 
 }  // namespace concerto

@@ -2,7 +2,6 @@
 // includes Gloo. A build without Gloo compiles absent.cpp instead.
 #pragma once
 
-#include <cstdint>
 #include <memory>
 
 #include "concerto/base/ids.hpp"
@@ -15,14 +14,11 @@ namespace concerto {
 
 class GlooTransport : public Transport {
  public:
-  /// The number of connections between two workers.
-  static constexpr std::uint8_t kWays = 2;
-
-  /// Requires has_gloo(). Throws Error{kIo} if Gloo cannot start.
-  [[nodiscard]] static std::unique_ptr<GlooTransport> open(Rank rank, Rank size);
-  /// Takes `connection` as connection number `way` to `peer`, which does the same with the other end. Does not wait for
-  /// the peer. Fails with kLost if the connection has already ended.
-  [[nodiscard]] virtual Result<void> adopt(Rank peer, std::uint8_t way, Socket connection) = 0;
+  /// Requires has_gloo(). `events` must outlive the transport. Throws Error{kIo} if Gloo cannot start.
+  [[nodiscard]] static std::unique_ptr<GlooTransport> open(Rank rank, Rank size, TransportEvents& events);
+  /// Takes `socket` as the connection to `peer`, which does the same with the other end. Does not wait for the peer.
+  /// Fails with kLost if the connection has already ended.
+  [[nodiscard]] virtual Result<void> adopt(Rank peer, Socket socket) = 0;
 };
 
 }  // namespace concerto

@@ -19,8 +19,7 @@ struct PlainChannels final : Transport {
   PlainChannels(const Identity& self, const std::string& address, const GlooOptions& options)
       : port(address, options.ports), network(make_plain_network(self), options.formation.stop) {}
 
-  [[nodiscard]] std::unique_ptr<Link> link(Rank peer) override { return channels->link(peer); }
-  [[nodiscard]] std::vector<Rank> lost_peers() override { return channels->lost_peers(); }
+  void send(std::vector<TransportMessage> messages) override { channels->send(std::move(messages)); }
   void close() noexcept override { channels->close(); }
 
   ReservedPort port;
@@ -31,7 +30,8 @@ struct PlainChannels final : Transport {
 }  // namespace
 
 Result<std::unique_ptr<Transport>> connect_plain_channels(Store& store, Rank place, Rank size,
-                                                          const GlooOptions& options, const CommLimits& limits) {
+                                                          const GlooOptions& options, const CommLimits& limits,
+                                                          TransportEvents& events) {
   const Formation& formation = options.formation;
   const std::string address = gloo_address(options);
   ChannelOptions wanted;
@@ -47,7 +47,7 @@ Result<std::unique_ptr<Transport>> connect_plain_channels(Store& store, Rank pla
   wanted.prefix = options.prefix + "/channels";
   wanted.hosts = options.hosts;
   wanted.formation = formation;
-  auto channels = connect_channels(transport->network, store, wanted, limits);
+  auto channels = connect_channels(transport->network, store, wanted, limits, events);
   if (!channels) return channels.failure();
   transport->channels = std::move(channels).value();
   return std::unique_ptr<Transport>(std::move(transport));

@@ -12,6 +12,7 @@ namespace concerto {
 /// make_channel_communicator does.
 [[nodiscard]] Result<std::unique_ptr<Transport>> connect_plain_channels(Store& store, Rank place, Rank size,
                                                                         const GlooOptions& options,
-                                                                        const CommLimits& limits);
+                                                                        const CommLimits& limits,
+                                                                        TransportEvents& events);
 
 }  // namespace concerto

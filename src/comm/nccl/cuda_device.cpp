@@ -24,7 +24,8 @@ constexpr int kAnyDirection = 4;        ///< cudaMemcpyDefault
 struct Runtime {
   Status (*set_device)(int device) = nullptr;
   Status (*bus_id)(char* name, int length, int device) = nullptr;
-  Status (*stream_create)(void** stream, unsigned flags) = nullptr;
+  Status (*priority_range)(int* lowest, int* highest) = nullptr;
+  Status (*stream_create)(void** stream, unsigned flags, int priority) = nullptr;
   Status (*stream_destroy)(void* stream) = nullptr;
   Status (*stream_wait_event)(void* stream, void* event, unsigned flags) = nullptr;
   Status (*event_create)(void** event, unsigned flags) = nullptr;
@@ -45,7 +46,8 @@ class CudaDevice final : public NcclDevice {
       : library_(SharedLibrary::load(path, names, "cuda_runtime")), device_(device) {
     library_.resolve("cudaSetDevice", cuda_.set_device);
     library_.resolve("cudaDeviceGetPCIBusId", cuda_.bus_id);
-    library_.resolve("cudaStreamCreateWithFlags", cuda_.stream_create);
+    library_.resolve("cudaDeviceGetStreamPriorityRange", cuda_.priority_range);
+    library_.resolve("cudaStreamCreateWithPriority", cuda_.stream_create);
     library_.resolve("cudaStreamDestroy", cuda_.stream_destroy);
     library_.resolve("cudaStreamWaitEvent", cuda_.stream_wait_event);
     library_.resolve("cudaEventCreateWithFlags", cuda_.event_create);
@@ -74,7 +76,10 @@ class CudaDevice final : public NcclDevice {
   [[nodiscard]] Stream open_stream() override {
     void* stream = nullptr;
     make_current();
-    check(cuda_.stream_create(&stream, kNonBlocking), "create a stream");
+    int lowest = 0;
+    int highest = 0;
+    check(cuda_.priority_range(&lowest, &highest), "report the priorities of its streams");
+    check(cuda_.stream_create(&stream, kNonBlocking, highest), "create a stream");
     return stream;
   }
   void close_stream(Stream stream) noexcept override { (void)cuda_.stream_destroy(stream); }

@@ -2,8 +2,9 @@
 #pragma once
 
 #include <cstddef>
-#include <memory>
+#include <cstdint>
 #include <span>
+#include <string_view>
 
 #include "base/gpu/stream_order.hpp"
 #include "comm/communicators.hpp"
@@ -18,6 +19,19 @@ class DeviceCollectives {
  public:
   virtual ~DeviceCollectives() = default;
 
+  /// Moves one round of data in device memory, as one NCCL group of sends and receives. Unless the round has been
+  /// announced, the hosts first compare its tag and its sizes.
+  [[nodiscard]] virtual OperationHandle exchange_in_place(const OperationTag& tag, const Pieces& pieces,
+                                                          StreamOrder order) = 0;
+  /// Announces the next `rounds` calls of exchange_in_place, and compares them with the other workers' in ONE exchange
+  /// between the hosts. `digests` has two numbers for each peer: checksums of the sizes of all pieces that go to it,
+  /// and of those that come from it. These rounds then start without any message between the hosts.
+  ///
+  /// The numbers for peer k are at 2k and 2k + 1, and those for this worker itself are ignored. The caller need not
+  /// wait for the handle. If any two workers disagree, all fail before NCCL sees one of the rounds.
+  [[nodiscard]] virtual OperationHandle agree_on_rounds(const OperationTag& tag, std::uint32_t rounds,
+                                                        std::span<const std::uint64_t> digests) = 0;
+
   /// Runs an all-gather. `buffer` consists of equal shares in the order of the workers.
   [[nodiscard]] virtual OperationHandle all_gather_in_place(const OperationTag& tag, std::span<std::byte> buffer,
                                                             StreamOrder order) = 0;
@@ -26,7 +40,7 @@ class DeviceCollectives {
   [[nodiscard]] virtual OperationHandle all_to_all_in_place(const OperationTag& tag,
                                                             std::span<const std::span<const std::byte>> given,
                                                             std::span<std::byte> received, StreamOrder order) = 0;
-  /// The send and the receive that together make up one step around the ring (see `NcclOptions::ring_purpose`).
+  /// A worker's k-th send and its k-th receive together are one round, which starts with the later of the two calls.
   [[nodiscard]] virtual OperationHandle send_in_place(const OperationTag& tag, Rank to,
                                                       std::span<const std::byte> buffer, StreamOrder order) = 0;
   [[nodiscard]] virtual OperationHandle receive_in_place(const OperationTag& tag, Rank from,
@@ -38,14 +52,9 @@ class DeviceCollectives {
   [[nodiscard]] virtual bool is_waiting_for_peers() const noexcept = 0;
 };
 
-/// Creates a communicator for workers that all compute on GPUs. Its `Communicator` operations take host memory and go
-/// over Gloo, or over plain channels in its place. With several workers, creation fails unless a test transfer between
-/// the GPUs succeeds.
-[[nodiscard]] Result<std::unique_ptr<Communicator>> make_in_place_nccl_communicator(Store& store, Rank rank, Rank size,
-                                                                                    const NcclOptions& options,
-                                                                                    const CommLimits& limits);
-/// Returns the in-place operations of a communicator, or null unless it was created by
-/// `make_in_place_nccl_communicator`.
-[[nodiscard]] DeviceCollectives* device_collectives(Communicator& communicator) noexcept;
+/// Returns the in-place operations of a communicator, or null unless it was created by `make_nccl_communicator`.
+[[nodiscard]] inline DeviceCollectives* device_collectives(Communicator& communicator) noexcept {
+  return dynamic_cast<DeviceCollectives*>(&communicator);
+}
 
 }  // namespace concerto

@@ -61,10 +61,6 @@ struct Api {
   const char* (*last_error)(Comm comm) = nullptr;
   Status (*group_start)() = nullptr;
   Status (*group_end)() = nullptr;
-  Status (*broadcast)(const void* give, void* take, std::size_t count, int type, int root, Comm comm,
-                      DeviceStreamHandle stream) = nullptr;
-  Status (*all_gather)(const void* give, void* take, std::size_t count, int type, Comm comm,
-                       DeviceStreamHandle stream) = nullptr;
   Status (*send)(const void* give, std::size_t count, int type, int peer, Comm comm,
                  DeviceStreamHandle stream) = nullptr;
   Status (*receive)(void* take, std::size_t count, int type, int peer, Comm comm, DeviceStreamHandle stream) = nullptr;

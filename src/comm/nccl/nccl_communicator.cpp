@@ -3,8 +3,7 @@
 
 #include <algorithm>
 #include <future>
-#include <limits>
-#include <numeric>
+#include <iterator>
 #include <stdexcept>
 #include <stop_token>
 #include <string>
@@ -12,60 +11,31 @@
 #include <fmt/format.h>
 
 #include "base/check.hpp"
-#include "comm/collectives/arguments.hpp"
 #include "comm/threads.hpp"
 
 namespace concerto {
 namespace {
 
-constexpr std::size_t kUncut = std::numeric_limits<std::size_t>::max();
 /// How often NCCL is asked how it is: with work under way, and without.
 constexpr std::chrono::microseconds kBusyPause{100};
 constexpr std::chrono::milliseconds kIdlePause{100};
 
-std::uint64_t sum_of(const std::vector<Transfer>& transfers) {
-  return std::accumulate(transfers.begin(), transfers.end(), std::uint64_t{0},
-                         [](std::uint64_t sum, const Transfer& one) { return sum + one.bytes; });
-}
-
-/// One call where every rank gives as much and in the order of ranks; else a broadcast of each run of bytes.
-std::vector<NcclCall> all_gather_calls(Rank rank, Rank size, std::span<std::byte> buffer,
-                                       std::span<const GatherBlock> blocks) {
-  const auto shares = all_gather_shares(size, blocks, kUncut);
-  const std::size_t share = buffer.size() / size;
-  bool is_even = share * size == buffer.size() && share > 0;
-  for (Rank owner = 0; owner < size && is_even; ++owner) {
-    is_even = shares[owner].size() == 1 && shares[owner][0].offset == owner * share && shares[owner][0].bytes == share;
-  }
-  if (is_even) return {{NcclCall::Kind::kAllGather, 0, buffer.data() + rank * share, buffer.data(), share}};
-  std::vector<NcclCall> calls;
-  for (Rank owner = 0; owner < size; ++owner) {
-    for (const Piece& piece : shares[owner]) {
-      std::byte* place = buffer.data() + piece.offset;
-      calls.push_back({NcclCall::Kind::kBroadcast, owner, place, place, piece.bytes});
-    }
-  }
-  return calls;
-}
-
 }  // namespace
 
-NcclCommunicator::NcclCommunicator(NcclLibrary library, std::unique_ptr<NcclDevice> device,
-                                   std::unique_ptr<Communicator> hosts, std::uint64_t group, const nccl::UniqueId& id,
+NcclCommunicator::NcclCommunicator(NcclLibrary library, std::shared_ptr<NcclDevice> device,
+                                   std::unique_ptr<Communicator> hosts, const nccl::UniqueId& id,
                                    const NcclOptions& options, const CommLimits& limits)
     : library_(std::move(library)),
       device_(std::move(device)),
       rank_(hosts->rank()),
       size_(hosts->size()),
-      group_(group),
       options_(options),
       book_(limits, options.formation),
       hosts_(std::move(hosts)),
-      lane_(library_.api(), *device_, *hosts_, book_, limits.operation),
-      transfers_(*device_, *hosts_, book_) {
+      lane_(library_.api(), *device_, rank_, book_, limits.operation) {
   hosts_->on_change([this] { ring(); });
   thread_ = start_thread([this, id] {
-    lane_.connect(id);
+    lane_.connect(id, size_);
     run();
   });
 }
@@ -83,15 +53,14 @@ NcclCommunicator::~NcclCommunicator() {
 Result<void> NcclCommunicator::await_connected(Deadline deadline) {
   {
     const std::stop_callback call_off(options_.formation.stop, [this] {
-      (void)book_.fail({called_off(), OperationKind::kBarrier, {}, {}});
+      book_.fail({called_off()});
       ring();
     });
     std::unique_lock lock(mutex_);
     changed_.wait_until(lock, deadline, [&] { return is_connected_ || is_ended_; });
     if (is_connected_) return {};
   }
-  (void)book_.fail(
-      {{FailureKind::kTimeout, "timed out connecting the GPUs of the workers"}, OperationKind::kBarrier, {}, {}});
+  book_.fail({{FailureKind::kTimeout, "timed out connecting the GPUs of the workers"}});
   abort("not connected");
   return book_.failure()->failure;
 }
@@ -106,7 +75,11 @@ void NcclCommunicator::run() {
   for (;;) {
     const bool is_stopping = take_arrivals();
     if (is_stopping && !book_.failed()) finish();
-    advance();
+    const std::optional<CommFailure> of_hosts = hosts_->failure();  // What they finished before it still counts.
+    complete_on_hosts();
+    const bool is_busy = lane_.poll();
+    if (of_hosts) book_.fail(*of_hosts);
+    book_.expire([](const Record&) { return std::vector<Rank>(); });
     if (book_.failed()) give_up();
     std::unique_lock lock(mutex_);
     if (is_stopping && (is_ended_ || lane_.is_finished())) return;
@@ -114,62 +87,39 @@ void NcclCommunicator::run() {
       is_connected_ = true;
       changed_.notify_all();
     }
-    const bool is_idle = is_ended_ || (lane_.is_idle() && transfers_.is_idle());
-    changed_.wait_for(lock, is_idle ? kIdlePause : kBusyPause, [&] { return is_rung_; });
+    changed_.wait_for(lock, is_busy ? kBusyPause : kIdlePause, [&] { return is_rung_; });
   }
 }
 
 /// True: the communicator is to end.
 bool NcclCommunicator::take_arrivals() {
-  std::unique_lock lock(mutex_);
-  std::vector<NcclWork> arrivals = std::exchange(arrivals_, {});
-  const bool is_stopping = is_stopping_;
+  const std::scoped_lock lock(mutex_);
+  for (NcclTurn& turn : std::exchange(arrivals_, {})) lane_.push(std::move(turn));
   is_rung_ = false;
-  lock.unlock();  // the hosts may ring at once
-  for (NcclWork& work : arrivals) {
-    if (work.on_hosts) {
-      OperationHandle handle = work.on_hosts(*hosts_);
-      on_hosts_.emplace_back(std::move(work), std::move(handle));
-    } else if (work.partner == kNoRank || work.header.tag.purpose == options_.ring_purpose) {
-      lane_.push(std::move(work));
-    } else {
-      transfers_.push(std::move(work));
-    }
-  }
-  return is_stopping;
+  return is_stopping_;
 }
 
 /// Transfers with one worker end in order, so they are looked at from the last to the first and completed forward.
 void NcclCommunicator::complete_on_hosts() {
-  std::vector<NcclWork> done;
-  for (std::size_t at = on_hosts_.size(); at-- > 0;) {
-    if (on_hosts_[at].second->state() != OperationState::kDone) continue;
-    done.push_back(std::move(on_hosts_[at].first));
-    on_hosts_.erase(on_hosts_.begin() + static_cast<std::ptrdiff_t>(at));
+  std::deque<HostOperation> done;
+  std::unique_lock lock(mutex_);
+  for (auto at = std::ssize(on_hosts_); at-- > 0;) {
+    const auto operation = on_hosts_.begin() + at;
+    if (operation->of_hosts->state() != OperationState::kDone) continue;
+    done.push_front(std::move(*operation));
+    on_hosts_.erase(operation);
   }
-  std::ranges::reverse(done);
-  for (const NcclWork& work : done) work.complete(book_);
-}
-
-void NcclCommunicator::advance() {
-  const std::optional<CommFailure> of_hosts = hosts_->failure();  // what they did before it still counts
-  book_.expire();
-  complete_on_hosts();
-  lane_.poll();
-  transfers_.poll();
-  if (!of_hosts) return;
-  if (of_hosts->kind == OperationKind::kAllGather && of_hosts->tag == OperationTag{}) {
-    lane_.fail_as(*of_hosts);
-  } else {
-    (void)book_.fail(*of_hosts);
+  lock.unlock();
+  for (const HostOperation& operation : done) {
+    book_.count_bytes(*operation.record, operation.sent, operation.received);
+    book_.complete(operation.record);
   }
 }
 
 void NcclCommunicator::finish() {
   const Deadline now = std::chrono::steady_clock::now();
   if (finish_deadline_ && now >= *finish_deadline_) {
-    (void)book_.fail(
-        {{FailureKind::kAborted, "NCCL timed out finalizing a communicator"}, OperationKind::kBarrier, {}, {}});
+    book_.fail({{FailureKind::kAborted, "NCCL timed out finalizing a communicator"}});
   } else if (lane_.is_idle()) {
     finish_deadline_ = now + options_.finish_limit;
     lane_.finish();
@@ -177,7 +127,7 @@ void NcclCommunicator::finish() {
 }
 
 void NcclCommunicator::abort(std::string_view reason) noexcept {
-  (void)book_.fail({{FailureKind::kAborted, std::string(reason)}, OperationKind::kBarrier, {}, {}});
+  book_.fail({{FailureKind::kAborted, std::string(reason)}});
   if (std::this_thread::get_id() == thread_.get_id())
     return give_up();  // told of a change, who called asks for the end
   ring();
@@ -200,9 +150,7 @@ void NcclCommunicator::give_up() noexcept {
     is_ended_ = true;
     changed_.notify_all();
   }
-  lane_.drop_all();
-  transfers_.drop_all();
-  for (const auto& [work, handle] : std::exchange(on_hosts_, {})) book_.drop(work.record);
+  book_.drop_all();
 }
 
 /// In a thread of its own, which is left behind where NCCL does not come back. False then. The only other thread that
@@ -232,155 +180,89 @@ void NcclCommunicator::tell_of_hung_abort() noexcept {
   });
 }
 
-OperationHandle NcclCommunicator::start(OperationKind kind, NcclWork work, const Schedule& schedule) {
-  work.record = book_.open(kind, work.header.tag);
-  OperationHandle handle = work.record;
-  if (work.record->state() != OperationState::kPending) return handle;
-  work.record->set_awaited(work.partner);
-  work.header.sender = rank_;
-  work.header.group = group_;
-  work.sent = sum_of(schedule.sends);
-  work.received = sum_of(schedule.receives);
-  try {
-    if (!work.calls.empty() && !work.order && !work.on_hosts) work.ready = record_gpu_event(*device_, options_.stream);
-  } catch (const std::runtime_error& error) {
-    (void)book_.fail(*work.record, FailureKind::kLost, error.what(), {});  // the thread drops it
-  }
-  const std::lock_guard lock(mutex_);
-  arrivals_.push_back(std::move(work));
-  is_rung_ = true;
-  changed_.notify_all();
-  return handle;
+CommCounters NcclCommunicator::counters() const noexcept {
+  CommCounters counters = book_.counters();
+  counters.messages_sent = hosts_->counters().messages_sent;
+  return counters;
 }
 
-OperationHandle NcclCommunicator::all_gather(const OperationTag& tag, std::span<std::byte> buffer,
-                                             std::span<const GatherBlock> blocks) {
-  check_blocks(buffer.size(), blocks, size_);
-  NcclWork work;
-  work.header = {OperationKind::kAllGather, 0, 0, tag, buffer.size(), layout_digest(buffer.size(), blocks), 0};
-  if (takes_host_buffers_) {
-    work.on_hosts = [tag, buffer, kept = std::vector(blocks.begin(), blocks.end())](Communicator& hosts) {
-      return hosts.all_gather(tag, buffer, kept);
-    };
-  } else {
-    work.calls = all_gather_calls(rank_, size_, buffer, blocks);
-  }
-  return start(OperationKind::kAllGather, std::move(work), all_gather_schedule(rank_, size_, blocks, kUncut));
+OperationHandle NcclCommunicator::start_on_hosts(const OperationTag& tag, std::uint64_t sent, std::uint64_t received,
+                                                 const std::function<OperationHandle()>& start) {
+  const Record record = book_.open(tag);
+  if (record->state() != OperationState::kPending) return record;
+  HostOperation operation{record, start(), sent, received};
+  std::unique_lock lock(mutex_);
+  on_hosts_.push_back(std::move(operation));
+  lock.unlock();
+  ring();
+  return record;
 }
 
-OperationHandle NcclCommunicator::all_to_all(const OperationTag& tag, std::span<const std::byte> given,
-                                             std::span<std::byte> received, std::span<const std::size_t> sizes) {
-  if (!takes_host_buffers_) return Communicator::all_to_all(tag, given, received, sizes);
-  NcclWork work;
-  work.header = {OperationKind::kAllToAll, 0, 0, tag, 0, layout_digest(sizes), 0};
-  work.on_hosts = [tag, given, received, kept = std::vector(sizes.begin(), sizes.end())](Communicator& hosts) {
-    return hosts.all_to_all(tag, given, received, kept);
-  };
-  return start(OperationKind::kAllToAll, std::move(work), all_to_all_schedule(rank_, size_, sizes, kUncut));
-}
-
-OperationHandle NcclCommunicator::gather(const OperationTag& tag, Rank root, std::span<const std::byte> mine,
-                                         std::span<std::byte> received, std::span<const std::size_t> sizes) {
-  const std::size_t total = check_gather(rank_, size_, root, mine, received, sizes);
-  NcclWork work;
-  work.header = {OperationKind::kGather, root, 0, tag, total, layout_digest(sizes), 0};
-  const Schedule schedule = gather_schedule(rank_, size_, root, sizes, kUncut);
-  if (takes_host_buffers_) {
-    work.on_hosts = [tag, root, mine, received, kept = std::vector(sizes.begin(), sizes.end())](Communicator& hosts) {
-      return hosts.gather(tag, root, mine, received, kept);
-    };
-    return start(OperationKind::kGather, std::move(work), schedule);
+OperationHandle NcclCommunicator::exchange(const OperationTag& tag, const Pieces& pieces) {
+  std::uint64_t sent = 0;
+  std::uint64_t received = 0;
+  for (Rank peer = 0; peer < size_; ++peer) {
+    if (peer == rank_) continue;
+    sent += pieces.to.at(peer).size();
+    received += pieces.from.at(peer).size();
   }
-  for (const Transfer& send : schedule.sends) {
-    work.calls.push_back({NcclCall::Kind::kSend, send.peer, mine.data() + send.offset, nullptr, send.bytes});
-  }
-  for (const Transfer& receive : schedule.receives) {
-    work.calls.push_back(
-        {NcclCall::Kind::kReceive, receive.peer, nullptr, received.data() + receive.offset, receive.bytes});
-  }
-  if (rank_ == root && !mine.empty()) {
-    const std::size_t place = std::accumulate(sizes.begin(), sizes.begin() + root, std::size_t{0});
-    work.calls.push_back({NcclCall::Kind::kCopy, root, mine.data(), received.data() + place, mine.size()});
-  }
-  return start(OperationKind::kGather, std::move(work), schedule);
-}
-
-OperationHandle NcclCommunicator::broadcast(const OperationTag& tag, Rank root, std::span<std::byte> buffer) {
-  CONCERTO_CHECK(root < size_, "a broadcast from no rank of the group");
-  NcclWork work;
-  work.header = {OperationKind::kBroadcast, root, 0, tag, buffer.size(), 0, 0};
-  if (takes_host_buffers_) {
-    work.on_hosts = [tag, root, buffer](Communicator& hosts) { return hosts.broadcast(tag, root, buffer); };
-  } else if (!buffer.empty()) {
-    work.calls.push_back({NcclCall::Kind::kBroadcast, root, buffer.data(), buffer.data(), buffer.size()});
-  }
-  return start(OperationKind::kBroadcast, std::move(work),
-               broadcast_schedule(rank_, size_, root, buffer.size(), kUncut));
-}
-
-OperationHandle NcclCommunicator::barrier(const OperationTag& tag) {
-  NcclWork work;
-  work.header = {OperationKind::kBarrier, 0, 0, tag, 0, 0, 0};
-  return start(OperationKind::kBarrier, std::move(work), {});
-}
-
-NcclWork NcclCommunicator::sending(const OperationTag& tag, Rank to, std::span<const std::byte> buffer) const {
-  CONCERTO_CHECK(to < size_ && to != rank_, "a send to no other rank of the group");
-  NcclWork work;
-  work.header = {OperationKind::kSend, rank_, 0, tag, buffer.size(), 0, 0};
-  work.partner = to;
-  if (!buffer.empty()) work.calls.push_back({NcclCall::Kind::kSend, to, buffer.data(), nullptr, buffer.size()});
-  return work;
-}
-
-NcclWork NcclCommunicator::receiving(const OperationTag& tag, Rank from, std::span<std::byte> buffer) const {
-  CONCERTO_CHECK(from < size_ && from != rank_, "a receive from no other rank of the group");
-  NcclWork work;
-  work.header = {OperationKind::kSend, from, 0, tag, buffer.size(), 0, 0};
-  work.partner = from;
-  if (!buffer.empty()) work.calls.push_back({NcclCall::Kind::kReceive, from, nullptr, buffer.data(), buffer.size()});
-  return work;
+  return start_on_hosts(tag, sent, received, [&] { return hosts_->exchange(tag, pieces); });
 }
 
 OperationHandle NcclCommunicator::send(const OperationTag& tag, Rank to, std::span<const std::byte> buffer) {
-  NcclWork work = sending(tag, to, buffer);
-  if (takes_host_buffers_) work.on_hosts = [=](Communicator& hosts) { return hosts.send(tag, to, buffer); };
-  return start(OperationKind::kSend, std::move(work), send_schedule(to, buffer.size(), kUncut));
+  return start_on_hosts(tag.as(OperationKind::kTransfer), buffer.size(), 0,
+                        [&] { return hosts_->send(tag, to, buffer); });
 }
 
 OperationHandle NcclCommunicator::receive(const OperationTag& tag, Rank from, std::span<std::byte> buffer) {
-  NcclWork work = receiving(tag, from, buffer);
-  if (takes_host_buffers_) work.on_hosts = [=](Communicator& hosts) { return hosts.receive(tag, from, buffer); };
-  return start(OperationKind::kReceive, std::move(work), receive_schedule(from, buffer.size(), kUncut));
+  return start_on_hosts(tag.as(OperationKind::kTransfer), 0, buffer.size(),
+                        [&] { return hosts_->receive(tag, from, buffer); });
 }
 
-OperationHandle NcclCommunicator::send_in_place(const OperationTag& tag, Rank to, std::span<const std::byte> buffer,
-                                                StreamOrder order) {
-  CONCERTO_CHECK(tag.purpose == options_.ring_purpose, "a transfer in place that is not part of the ring");
-  NcclWork work = sending(tag, to, buffer);
-  work.order = order;
-  return start(OperationKind::kSend, std::move(work), send_schedule(to, buffer.size(), kUncut));
+void NcclCommunicator::queue(NcclTurn turn) {
+  const std::scoped_lock lock(mutex_);
+  arrivals_.push_back(std::move(turn));
+  is_rung_ = true;
+  changed_.notify_all();
 }
 
-OperationHandle NcclCommunicator::receive_in_place(const OperationTag& tag, Rank from, std::span<std::byte> buffer,
-                                                   StreamOrder order) {
-  CONCERTO_CHECK(tag.purpose == options_.ring_purpose, "a transfer in place that is not part of the ring");
-  NcclWork work = receiving(tag, from, buffer);
-  work.order = order;
-  return start(OperationKind::kReceive, std::move(work), receive_schedule(from, buffer.size(), kUncut));
+OperationHandle NcclCommunicator::agree_on_rounds(const OperationTag& tag, std::uint32_t rounds,
+                                                  std::span<const std::uint64_t> digests) {
+  const Record record = book_.open(tag.as(OperationKind::kAgreement));
+  announced_rounds_ = rounds;
+  queue({.records = {record}, .agreement = std::make_unique<RoundAgreement>(*hosts_, record->tag(), rounds, digests)});
+  return record;
+}
+
+void NcclCommunicator::start_round(const OperationTag& tag, NcclTurn turn) {
+  const Pieces& pieces = turn.pieces;
+  CONCERTO_CHECK(pieces.to.size() == size_ && pieces.from.size() == size_, "an exchange needs pieces for each worker");
+  CONCERTO_CHECK(pieces.to[rank_].size() == pieces.from[rank_].size(), "a worker's piece for itself has two sizes");
+  if (announced_rounds_ > 0) {
+    --announced_rounds_;
+  } else {
+    std::vector<std::uint64_t> sizes;
+    for (Rank peer = 0; peer < size_; ++peer)
+      sizes.insert(sizes.end(), {pieces.to[peer].size(), pieces.from[peer].size()});
+    turn.agreement = std::make_unique<RoundAgreement>(*hosts_, tag, 1, sizes);
+  }
+  queue(std::move(turn));
+}
+
+OperationHandle NcclCommunicator::exchange_in_place(const OperationTag& tag, const Pieces& pieces, StreamOrder order) {
+  const Record record = book_.open(tag.as(OperationKind::kInPlace));
+  start_round(record->tag(), {{record}, {order}, pieces});
+  return record;
 }
 
 OperationHandle NcclCommunicator::all_gather_in_place(const OperationTag& tag, std::span<std::byte> buffer,
                                                       StreamOrder order) {
   const std::size_t share = buffer.size() / size_;
   CONCERTO_CHECK(share * size_ == buffer.size(), "an all-gather in place needs equal shares");
-  std::vector<GatherBlock> blocks(size_);
-  for (Rank owner = 0; owner < size_; ++owner) blocks[owner] = {owner, owner * share, share};
-  NcclWork work;
-  work.header = {OperationKind::kAllGather, 0, 0, tag, buffer.size(), 0, 0};
-  work.order = order;
-  work.calls = all_gather_calls(rank_, size_, buffer, blocks);
-  return start(OperationKind::kAllGather, std::move(work), all_gather_schedule(rank_, size_, blocks, kUncut));
+  Pieces pieces;
+  for (Rank owner = 0; owner < size_; ++owner) pieces.from.push_back(buffer.subspan(owner * share, share));
+  pieces.to.assign(size_, pieces.from[rank_]);
+  return exchange_in_place(tag, pieces, order);
 }
 
 OperationHandle NcclCommunicator::all_to_all_in_place(const OperationTag& tag,
@@ -388,25 +270,39 @@ OperationHandle NcclCommunicator::all_to_all_in_place(const OperationTag& tag,
                                                       std::span<std::byte> received, StreamOrder order) {
   CONCERTO_CHECK(given.size() == size_ && received.size() == size_ * given[rank_].size(), "one part for each worker");
   const std::size_t share = given[rank_].size();
-  NcclWork work;
-  Schedule schedule;
-  std::vector<std::size_t> sizes;
-  for (Rank peer = 0; peer < size_; ++peer) {
-    const std::span<const std::byte> part = given[peer];
-    std::byte* const place = received.data() + peer * share;
-    sizes.push_back(part.size());
-    if (peer == rank_) {
-      if (share > 0) work.calls.push_back({NcclCall::Kind::kCopy, peer, part.data(), place, share});
-      continue;
-    }
-    if (!part.empty()) work.calls.push_back({NcclCall::Kind::kSend, peer, part.data(), nullptr, part.size()});
-    if (share > 0) work.calls.push_back({NcclCall::Kind::kReceive, peer, nullptr, place, share});
-    schedule.sends.emplace_back().bytes = part.size();
-    schedule.receives.emplace_back().bytes = share;
+  Pieces pieces{{given.begin(), given.end()}, {}};
+  for (Rank peer = 0; peer < size_; ++peer) pieces.from.push_back(received.subspan(peer * share, share));
+  return exchange_in_place(tag, pieces, order);
+}
+
+OperationHandle NcclCommunicator::start_half(const OperationTag& tag, bool is_send, Pieces pieces, StreamOrder order) {
+  const Record record = book_.open(tag.as(OperationKind::kTransfer));
+  if (halves_.empty() || are_halves_sends_ == is_send) {
+    are_halves_sends_ = is_send;
+    halves_.push_back({{record}, {order}, std::move(pieces)});
+    return record;
   }
-  work.header = {OperationKind::kGather, 0, 0, tag, 0, layout_digest(sizes), 0};
-  work.order = order;
-  return start(OperationKind::kGather, std::move(work), schedule);
+  NcclTurn turn = std::move(halves_.front());
+  halves_.pop_front();
+  turn.records.insert(is_send ? turn.records.begin() : turn.records.end(), record);
+  turn.orders.push_back(order);
+  is_send ? turn.pieces.to.swap(pieces.to) : turn.pieces.from.swap(pieces.from);
+  start_round({.membership = tag.membership, .purpose = tag.purpose, .kind = OperationKind::kInPlace}, std::move(turn));
+  return record;
+}
+
+OperationHandle NcclCommunicator::send_in_place(const OperationTag& tag, Rank to, std::span<const std::byte> buffer,
+                                                StreamOrder order) {
+  Pieces pieces = empty_pieces();
+  pieces.to.at(to) = buffer;
+  return start_half(tag, true, std::move(pieces), order);
+}
+
+OperationHandle NcclCommunicator::receive_in_place(const OperationTag& tag, Rank from, std::span<std::byte> buffer,
+                                                   StreamOrder order) {
+  Pieces pieces = empty_pieces();
+  pieces.from.at(from) = buffer;
+  return start_half(tag, false, std::move(pieces), order);
 }
 
 }  // namespace concerto

@@ -20,6 +20,7 @@ class NcclDevice {
   /// Makes it the calling thread's device: NCCL has no other way to be told of one.
   virtual void make_current() = 0;
 
+  /// Opens a stream of the highest priority, so that a transfer does not queue behind the kernels that it overlaps.
   [[nodiscard]] virtual Stream open_stream() = 0;
   virtual void close_stream(Stream stream) noexcept = 0;
   /// The place that `stream` has reached when all that it holds now is done.
@@ -39,6 +40,16 @@ class NcclDevice {
   /// In stream order, between any two of allocate_on_host() and the device.
   virtual void copy(Stream stream, std::byte* to, const std::byte* from, std::size_t bytes) = 0;
 };
+
+struct GpuEventDeleter {
+  NcclDevice* device = nullptr;
+  void operator()(NcclDevice::Mark mark) const noexcept { device->release(mark); }
+};
+using OwnedGpuEvent = std::unique_ptr<void, GpuEventDeleter>;
+
+[[nodiscard]] inline OwnedGpuEvent record_gpu_event(NcclDevice& device, NcclDevice::Stream stream) {
+  return {device.mark(stream), GpuEventDeleter{&device}};
+}
 
 /// Device number `device` by CUDA's runtime, loaded from `path` or where it is found. Error{kUnsupported} where there
 /// is no runtime or no such device.

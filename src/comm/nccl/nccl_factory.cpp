@@ -4,9 +4,11 @@
 
 #include <algorithm>
 #include <cstring>
+#include <functional>
 #include <random>
 #include <stdexcept>
 #include <string>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -15,9 +17,8 @@
 #include "concerto/base/error.hpp"
 
 #include "base/check.hpp"
-#include "base/checksum.hpp"
+#include "base/gpu/device_counters.hpp"
 #include "comm/nccl/nccl_communicator.hpp"
-#include "comm/nccl/staged_communicator.hpp"
 #include "comm/rendezvous.hpp"
 
 namespace concerto {
@@ -73,10 +74,57 @@ Result<nccl::UniqueId> meet(Store& store, const nccl::Api& api, Rank rank, Rank 
   return id;
 }
 
+/// NCCL opens its connections when they are first used, so many faults show only in a transfer. This one sends a byte
+/// between all pairs of workers. NCCL must be aborted before an object whose `run` has failed is destroyed.
+class TestTransfer {
+ public:
+  /// Throws std::runtime_error if the GPU fails, or if the bytes do not arrive.
+  void run(Communicator& nccl, NcclDevice& device, const std::function<bool()>& is_over) {
+    const std::size_t size = nccl.size();
+    stream_ = {device.open_stream(), [&device](void* stream) { device.close_stream(stream); }};
+    on_host_ = {device.allocate_on_host(size), [&device](std::byte* memory) { device.free_on_host(memory); }};
+    on_device_ = {device.allocate(size), [&device](std::byte* memory) { device.free(memory); }};
+    const std::span arrived(on_host_.get(), size);
+    const auto value_of = [](std::size_t worker) { return static_cast<std::byte>(1 + worker % 255); };
+    std::ranges::fill(arrived, std::byte{0});
+    arrived[nccl.rank()] = value_of(nccl.rank());
+    device.copy(stream_.get(), on_device_.get(), on_host_.get(), size);
+    add_device_count(DeviceCount::kBytesToDevice, size);
+    event_ = record_gpu_event(device, stream_.get());
+
+    Pieces pieces;
+    for (std::size_t peer = 0; peer < size; ++peer) pieces.from.emplace_back(on_device_.get() + peer, 1);
+    pieces.to.assign(size, pieces.from[nccl.rank()]);
+    const auto await = [&](const auto& is_done) {
+      for (; !is_done(); std::this_thread::sleep_for(std::chrono::milliseconds(1))) {
+        if (nccl.failure() || is_over()) throw std::runtime_error("timed out in the first transfer between the GPUs");
+      }
+    };
+    const OperationHandle enqueued =
+        device_collectives(nccl)->exchange_in_place({0, Purpose::kLinkProbe}, pieces, {event_.get(), event_.get()});
+    await([&] { return enqueued->state() == OperationState::kDone; });
+    device.follow(stream_.get(), event_.get());
+    device.copy(stream_.get(), on_host_.get(), on_device_.get(), size);
+    add_device_count(DeviceCount::kBytesToHost, size);
+    device.record(event_.get(), stream_.get());
+    await([&] { return device.is_reached(event_.get()); });
+    for (std::size_t peer = 0; peer < size; ++peer) {
+      if (arrived[peer] != value_of(peer))
+        throw std::runtime_error("the first transfer between the GPUs delivered wrong bytes");
+    }
+  }
+
+ private:
+  std::shared_ptr<std::byte> on_host_;
+  std::shared_ptr<std::byte> on_device_;
+  std::shared_ptr<void> stream_;
+  OwnedGpuEvent event_;
+};
+
 }  // namespace
 
 Result<std::unique_ptr<Communicator>> connect_nccl(Store& store, NcclLibrary library,
-                                                   std::unique_ptr<NcclDevice> device, Rank rank, Rank size,
+                                                   std::shared_ptr<NcclDevice> device, Rank rank, Rank size,
                                                    const NcclOptions& options, const CommLimits& limits) {
   CONCERTO_CHECK(rank < size, "a rank outside its group");
   Deadline deadline = std::chrono::steady_clock::now() + limits.arrival + limits.connect;
@@ -91,11 +139,10 @@ Result<std::unique_ptr<Communicator>> connect_nccl(Store& store, NcclLibrary lib
       store, rank, size,
       {"", options.address, options.prefix + "/hosts", options.ports, options.hosts, options.formation}, of_hosts);
   if (!hosts) return hosts.failure();
-  const std::uint64_t group = checksum(std::as_bytes(std::span(options.prefix)));
   std::unique_ptr<NcclCommunicator> communicator;
   try {
     communicator = std::make_unique<NcclCommunicator>(std::move(library), std::move(device), std::move(hosts).value(),
-                                                      group, id.value(), options, limits);
+                                                      id.value(), options, limits);
   } catch (const std::runtime_error& error) {
     refuse_device(options, error);
   }
@@ -105,36 +152,24 @@ Result<std::unique_ptr<Communicator>> connect_nccl(Store& store, NcclLibrary lib
   return std::unique_ptr<Communicator>(std::move(communicator));
 }
 
-Result<std::unique_ptr<Communicator>> connect_staged_nccl(Store& store, NcclLibrary library,
-                                                          std::unique_ptr<NcclDevice> device,
-                                                          std::unique_ptr<NcclDevice> of_staging, Rank rank, Rank size,
-                                                          const NcclOptions& options, const CommLimits& limits) {
-  std::unique_ptr<Staging> staging;
-  try {
-    staging = std::make_unique<Staging>(std::move(of_staging));
-  } catch (const std::runtime_error& error) {
-    refuse_device(options, error);
-  }
-  NcclOptions with_stream = options;
-  with_stream.stream = staging->uploads.stream();
-  auto below = connect_nccl(store, std::move(library), std::move(device), rank, size, with_stream, limits);
-  if (!below) return below.failure();
-  return std::unique_ptr<Communicator>(
-      std::make_unique<StagedCommunicator>(std::move(staging), std::move(below).value(), limits, options.formation));
-}
-
 Result<std::unique_ptr<Communicator>> make_nccl_communicator(Store& store, Rank rank, Rank size,
                                                              const NcclOptions& options, const CommLimits& limits) {
-  return connect_nccl(store, NcclLibrary(options.library), open_cuda_device(options.cuda_runtime, options.device), rank,
-                      size, options, limits);
-}
-
-Result<std::unique_ptr<Communicator>> make_staged_nccl_communicator(Store& store, Rank rank, Rank size,
-                                                                    const NcclOptions& options,
-                                                                    const CommLimits& limits) {
-  return connect_staged_nccl(store, NcclLibrary(options.library),
-                             open_cuda_device(options.cuda_runtime, options.device),
-                             open_cuda_device(options.cuda_runtime, options.device), rank, size, options, limits);
+  NcclLibrary library(options.library);
+  const std::shared_ptr<NcclDevice> device = open_cuda_device(options.cuda_runtime, options.device);
+  auto made = connect_nccl(store, std::move(library), device, rank, size, options, limits);
+  if (!made || size == 1) return made;
+  Communicator& nccl = *made.value();
+  const Deadline deadline = std::chrono::steady_clock::now() + limits.connect;
+  TestTransfer transfer;
+  try {
+    transfer.run(nccl, *device, [&] {
+      return options.formation.stop.stop_requested() || std::chrono::steady_clock::now() > deadline;
+    });
+  } catch (const std::runtime_error& error) {
+    nccl.abort(error.what());
+    return Failure{FailureKind::kUnreachable, nccl.failure()->failure.message};
+  }
+  return made;
 }
 
 std::string nccl_device_place(const NcclOptions& options) {

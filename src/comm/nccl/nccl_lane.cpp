@@ -1,7 +1,6 @@
 // Turns over one NCCL communicator, a phase at a time.
 #include "comm/nccl/nccl_lane.hpp"
 
-#include <algorithm>
 #include <stdexcept>
 #include <thread>
 #include <utility>
@@ -16,11 +15,11 @@ namespace concerto {
 
 using nccl::Status;
 
-NcclLane::NcclLane(const nccl::Api& api, NcclDevice& device, Communicator& hosts, OperationBook& book,
+NcclLane::NcclLane(const nccl::Api& api, NcclDevice& device, Rank rank, OperationBook& book,
                    std::chrono::milliseconds limit)
     : api_(api),
       device_(device),
-      hosts_(hosts),
+      rank_(rank),
       book_(book),
       stream_(device.open_stream()),
       limit_(limit),
@@ -40,77 +39,39 @@ void NcclLane::call(Status status, const char* action) const {
   throw std::runtime_error(fmt::format("NCCL cannot {}: {}", action, api_.error_string(status)));
 }
 
-void NcclLane::fail(FailureKind kind, const std::string& what, std::vector<Rank> suspects) {
+void NcclLane::fail(const std::exception& error) {
+  const FailureKind kind = phase_ == Phase::kConnecting ? FailureKind::kUnreachable : FailureKind::kLost;
   if (turns_.empty()) {
-    (void)book_.fail({{kind, what}, OperationKind::kBarrier, {}, std::move(suspects)});
+    book_.fail({{kind, error.what()}});
   } else {
-    (void)book_.fail(*turns_.front().works.front().record, kind, what, std::move(suspects));
+    book_.fail(turns_.front().records.front()->tag(), kind, error.what());
   }
 }
 
-void NcclLane::fail(const std::exception& error) {
-  fail(phase_ == Phase::kConnecting ? FailureKind::kUnreachable : FailureKind::kLost, error.what(), {});
-}
-
-void NcclLane::fail_as(const CommFailure& of_hosts) {
-  std::string what = of_hosts.failure.message;
-  const std::string exchange = describe(of_hosts.kind, of_hosts.tag) + ": ";  // which no caller has asked for
-  if (what.starts_with(exchange)) what.erase(0, exchange.size());
-  fail(of_hosts.failure.kind, what, of_hosts.suspects);
-}
-
-void NcclLane::connect(const nccl::UniqueId& id) {
+void NcclLane::connect(const nccl::UniqueId& id, Rank size) {
   nccl::Config config;
   try {
     device_.make_current();
-    call(api_.comm_init(&comm_, static_cast<int>(hosts_.size()), id, static_cast<int>(hosts_.rank()), &config),
-         "connect");
+    call(api_.comm_init(&comm_, static_cast<int>(size), id, static_cast<int>(rank_), &config), "connect");
   } catch (const std::exception& error) {
     fail(error);
   }
 }
 
-void NcclLane::push(NcclWork work) {
-  const bool is_half = work.partner != kNoRank;
-  if (is_half && (halves_.empty() || halves_.front().is_send() == work.is_send())) {
-    halves_.push_back(std::move(work));
-    return;
-  }
-  Turn& turn = turns_.emplace_back();
-  turn.works.push_back(std::move(work));
-  if (is_half) {
-    turn.works.insert(halves_.front().is_send() ? turn.works.begin() : turn.works.end(), std::move(halves_.front()));
-    halves_.pop_front();
-  }
-  announce(turn);
-}
-
-/// To the hosts all turns look alike: it is the headers that tell where ranks differ.
-void NcclLane::announce(Turn& turn) {
-  constexpr std::size_t kShare = 2 * kHeaderBytes;
-  const std::size_t self = hosts_.rank();
-  const std::size_t size = hosts_.size();
-  turn.headers.resize(2 * size);
-  turn.headers[2 * self] = encode(turn.works.front().header);
-  turn.headers[2 * self + 1] = encode(turn.works.back().header);
-  std::vector<GatherBlock> blocks(size);
-  for (Rank rank = 0; rank < size; ++rank) blocks[rank] = {rank, rank * kShare, kShare};
-  turn.exchange = hosts_.all_gather({}, std::as_writable_bytes(std::span(turn.headers)), blocks);
-  book_.count_header((size - 1) * kShare);
-}
-
-void NcclLane::poll() {
+bool NcclLane::poll() {
   try {
     if (comm_ != nullptr && !book_.failed()) watch_launched();
     while (comm_ != nullptr && !book_.failed()) {
       Status state = Status::kSuccess;
       call(api_.get_async_error(comm_, &state), "report its status");
       call(state, phase_ == Phase::kConnecting ? "connect" : "continue");
-      if (state == Status::kInProgress || !step()) return;
+      if (state == Status::kInProgress) return true;
+      if (!step()) return !turns_.empty() && !turns_.front().agreement;  // The turn waits for the gate.
     }
   } catch (const std::exception& error) {
     fail(error);
   }
+  return false;
 }
 
 void NcclLane::watch_launched() {
@@ -124,19 +85,13 @@ void NcclLane::watch_launched() {
   Launched& oldest = launched_.front();
   if (!oldest.deadline) oldest.deadline = now + limit_;
   if (now < book_.extended(*oldest.deadline)) return;
-  (void)book_.fail(*oldest.record, FailureKind::kTimeout,
-                   fmt::format("NCCL did not finish the transfer within {} ms", limit_.count()), {});
+  book_.fail(oldest.record->tag(), FailureKind::kTimeout,
+             fmt::format("NCCL did not finish the transfer within {} ms", limit_.count()));
 }
 
 /// Only now does the stream hold the calls.
 void NcclLane::finish_launch() {
-  passed_ = record_gpu_event(device_, stream_);
-  phase_ = Phase::kRunning;
-  const std::vector<NcclWork>& works = turns_.front().works;
-  if (!works.front().order) return;
-  for (const NcclWork& work : works) {
-    if (work.order) device_.record(work.order->done, stream_);
-  }
+  for (const StreamOrder& order : turns_.front().orders) device_.record(order.done, stream_);
   if (last_in_place_) {
     device_.record(last_in_place_.get(), stream_);
   } else {
@@ -144,7 +99,7 @@ void NcclLane::finish_launch() {
   }
   transfer_gate().last_transfer = last_in_place_.get();
   gate_.unlock();
-  launched_.push_back({std::move(begun_), std::move(passed_), works.front().record, {}});
+  launched_.push_back({std::move(begun_), record_gpu_event(device_, stream_), turns_.front().records.front(), {}});
   complete();
 }
 
@@ -171,20 +126,9 @@ bool NcclLane::step() {
       phase_ = Phase::kIdle;
       return true;
     case Phase::kIdle:
-      if (turns_.empty() || !is_agreed(turns_.front())) return false;
-      if (std::ranges::all_of(turns_.front().works, [](const NcclWork& work) { return work.calls.empty(); })) {
-        complete();
-      } else {
-        if (turns_.front().works.front().order && !gate_.try_lock()) return false;
-        launch(turns_.front());
-      }
-      return true;
+      return begin_turn();
     case Phase::kLaunching:
       finish_launch();
-      return true;
-    case Phase::kRunning:
-      if (!device_.is_reached(passed_.get())) return false;
-      complete();
       return true;
     case Phase::kFinishing:
       call(api_.comm_destroy(release()), "end");
@@ -196,33 +140,37 @@ bool NcclLane::step() {
   return false;
 }
 
-/// False while the headers are on their way, and where they differ, which is a failure.
-bool NcclLane::is_agreed(const Turn& turn) {
-  if (turn.exchange->state() != OperationState::kDone) return false;
-  for (const NcclWork& work : turn.works) {
-    for (Rank peer = 0; peer < hosts_.size(); ++peer) {
-      if (peer == hosts_.rank() || (work.partner != kNoRank && work.partner != peer)) continue;
-      const HeaderBytes& theirs = turn.headers[2 * std::size_t{peer} + (work.is_send() ? 1 : 0)];
-      if (const std::optional<Failure> failure = disagreement(work.header, theirs, peer, book_.formation())) {
-        (void)book_.fail(*work.record, failure->kind, failure->message, {peer});
-        return false;
-      }
-    }
+/// Returns false if the next turn has to wait, or if there is none.
+bool NcclLane::begin_turn() {
+  if (turns_.empty()) return false;
+  NcclTurn& turn = turns_.front();
+  if (turn.agreement) {
+    if (!turn.agreement->is_complete()) return false;
+    if (std::optional<CommFailure> failure = turn.agreement->disagreement()) return book_.fail(*std::move(failure));
+    turn.agreement.reset();
   }
+  if (turn.orders.empty()) {
+    complete();
+    return true;
+  }
+  if (!gate_.try_lock()) return false;
+  launch(turn);
   return true;
 }
 
-void NcclLane::launch(const Turn& turn) {
+void NcclLane::launch(const NcclTurn& turn) {
   phase_ = Phase::kLaunching;
-  for (const NcclWork& work : turn.works) {
-    if (NcclDevice::Mark ready = work.order ? work.order->ready : work.ready.get()) device_.follow(stream_, ready);
+  for (const StreamOrder& order : turn.orders) {
+    if (order.ready != nullptr) device_.follow(stream_, order.ready);
   }
-  if (turn.works.front().order) begun_ = record_gpu_event(device_, stream_);
+  begun_ = record_gpu_event(device_, stream_);
+  const std::span<const std::byte> own = turn.pieces.to[rank_];
+  std::byte* const own_place = turn.pieces.from[rank_].data();
+  if (!own.empty() && own.data() != own_place) device_.copy(stream_, own_place, own.data(), own.size());
+  add_device_count(DeviceCount::kNcclGroups);
   call(api_.group_start(), "start a group");
   try {
-    for (const NcclWork& work : turn.works) {
-      for (const NcclCall& one : work.calls) put(one);
-    }
+    put_calls(turn);
   } catch (const std::exception&) {
     (void)api_.group_end();  // an open group would still hold the communicator when it is aborted
     throw;
@@ -230,32 +178,29 @@ void NcclLane::launch(const Turn& turn) {
   call(api_.group_end(), "complete a group of transfers");
 }
 
-void NcclLane::put(const NcclCall& one) {
-  const int peer = static_cast<int>(one.peer);
-  switch (one.kind) {
-    case NcclCall::Kind::kSend:
+void NcclLane::put_calls(const NcclTurn& turn) {
+  for (Rank peer = 0; peer < turn.pieces.to.size(); ++peer) {
+    if (peer == rank_) continue;
+    const std::span<const std::byte> to = turn.pieces.to[peer];
+    const std::span<std::byte> from = turn.pieces.from[peer];
+    if (!to.empty()) {
       add_device_count(DeviceCount::kSends);
-      return call(api_.send(one.source, one.bytes, nccl::kBytes, peer, comm_, stream_), "send");
-    case NcclCall::Kind::kReceive:
+      call(api_.send(to.data(), to.size(), nccl::kBytes, static_cast<int>(peer), comm_, stream_), "send");
+    }
+    if (!from.empty()) {
       add_device_count(DeviceCount::kReceives);
-      return call(api_.receive(one.destination, one.bytes, nccl::kBytes, peer, comm_, stream_), "receive");
-    case NcclCall::Kind::kBroadcast:
-      add_device_count(DeviceCount::kBroadcasts);
-      return call(api_.broadcast(one.source, one.destination, one.bytes, nccl::kBytes, peer, comm_, stream_),
-                  "broadcast");
-    case NcclCall::Kind::kAllGather:
-      add_device_count(DeviceCount::kAllGathers);
-      return call(api_.all_gather(one.source, one.destination, one.bytes, nccl::kBytes, comm_, stream_), "gather");
-    case NcclCall::Kind::kCopy:
-      return device_.copy(stream_, one.destination, one.source, one.bytes);
+      call(api_.receive(from.data(), from.size(), nccl::kBytes, static_cast<int>(peer), comm_, stream_), "receive");
+    }
+    book_.count_bytes(*turn.records.front(), to.size(), from.size());
   }
 }
 
+/// A caller that is notified may abort the communicator at once, so the turn leaves the queue first.
 void NcclLane::complete() {
   phase_ = Phase::kIdle;
-  const Turn turn = std::move(turns_.front());
+  const NcclTurn turn = std::move(turns_.front());
   turns_.pop_front();
-  for (const NcclWork& work : turn.works) work.complete(book_);
+  for (const Record& record : turn.records) book_.complete(record);
 }
 
 void NcclLane::finish() {
@@ -270,13 +215,6 @@ void NcclLane::finish() {
 
 nccl::Comm NcclLane::release() noexcept {
   return std::exchange(comm_, nullptr);
-}
-
-void NcclLane::drop_all() {
-  for (const Turn& turn : std::exchange(turns_, {})) {
-    for (const NcclWork& work : turn.works) book_.drop(work.record);
-  }
-  for (const NcclWork& work : std::exchange(halves_, {})) book_.drop(work.record);
 }
 
 }  // namespace concerto

@@ -18,8 +18,6 @@ NcclLibrary::NcclLibrary(const std::string& path) : library_(SharedLibrary::load
   library_.resolve("ncclGetErrorString", api_.error_string);
   library_.resolve("ncclGroupStart", api_.group_start);
   library_.resolve("ncclGroupEnd", api_.group_end);
-  library_.resolve("ncclBroadcast", api_.broadcast);
-  library_.resolve("ncclAllGather", api_.all_gather);
   library_.resolve("ncclSend", api_.send);
   library_.resolve("ncclRecv", api_.receive);
   api_.last_error = library_.find<decltype(api_.last_error)>("ncclGetLastError");  // It only adds detail to messages.

@@ -1,9 +1,12 @@
 // What operations do when all ranks take part: bytes, order, counters.
 #include <algorithm>
+#include <array>
 #include <atomic>
+#include <deque>
 #include <numeric>
 
 #include "comm/collectives/operation_header.hpp"
+#include "comm/collectives/peer_queues.hpp"
 #include "groups.hpp"
 
 namespace concerto {
@@ -63,7 +66,51 @@ TEST_P(Communicators, AllGatherLeavesGapsAlone) {
   });
 }
 
-// Headers go to both neighbours; of devices two to all ranks.
+/// Returns the size of a piece. All kinds of pairs occur, with sizes around the limits of the protocol.
+std::size_t piece_bytes(Rank from, Rank to, std::uint64_t round) {
+  constexpr std::array<std::size_t, 7> kSizes{
+      0, 1, kShortPieceBytes, kShortPieceBytes + 1, 0, PeerQueues::kSegmentBytes, 2 * PeerQueues::kSegmentBytes + 1};
+  return kSizes.at((from + round * (to + 1) + round / 3) % kSizes.size());
+}
+
+TEST_P(Communicators, ExchangesOfAnySizesRunAtTheSameTime) {
+  constexpr std::uint64_t kRounds = 7;
+  const Group group(GetParam(), patient());
+  group.each([&](Communicator& communicator) {
+    const Rank self = communicator.rank();
+    const Bytes given = pattern(3 * PeerQueues::kSegmentBytes, self);  // All pieces to send overlap.
+    std::deque<Bytes> taken;
+    OperationHandle last;
+    for (std::uint64_t round = 0; round < kRounds; ++round) {
+      Pieces pieces;
+      for (Rank peer = 0; peer < size(); ++peer) {
+        pieces.to.push_back(std::span(given).subspan(round + peer, piece_bytes(self, peer, round)));
+        pieces.from.emplace_back(taken.emplace_back(piece_bytes(peer, self, round)));
+      }
+      last = communicator.exchange(tag(round), pieces);
+    }
+    const auto done = communicator.wait(last);
+    ASSERT_TRUE(done) << done.failure().message;
+    for (Rank peer = 0; peer < size(); ++peer) {
+      const Bytes theirs = pattern(given.size(), peer);
+      for (std::uint64_t round = 0; round < kRounds; ++round) {
+        const Bytes& piece = taken[round * size() + peer];
+        EXPECT_TRUE(std::ranges::equal(piece, std::span(theirs).subspan(round + self, piece.size()))) << round;
+      }
+    }
+  });
+}
+
+TEST_P(Communicators, AShortPieceTakesOneMessageAndAnEmptyRoundOneForEachWorker) {
+  const Group group(GetParam(), patient());
+  group.each([&](Communicator& communicator) {
+    expect_all_gathered(communicator, even_layout(size(), kShortPieceBytes), 0);
+    EXPECT_EQ(communicator.counters().messages_sent, size() - 1);
+    ASSERT_TRUE(communicator.wait(communicator.exchange(tag(1), communicator.empty_pieces())));
+    EXPECT_EQ(communicator.counters().messages_sent, size() > 1 ? size() : 0);
+  });
+}
+
 TEST_P(Communicators, AnAllGatherSendsTheLeastPossibleBesidesHeaders) {
   const std::size_t share = 2'500'000;
   const Group group(GetParam(), patient());
@@ -75,8 +122,7 @@ TEST_P(Communicators, AnAllGatherSendsTheLeastPossibleBesidesHeaders) {
     const CommCounters counters = communicator.counters();
     EXPECT_EQ(counters.bytes_sent, share * (size() - 1));
     EXPECT_EQ(counters.bytes_received, share * (size() - 1));
-    EXPECT_EQ(counters.header_bytes_sent,
-              kHeaderBytes * (is_nccl(GetParam().kind) ? 2 * (size() - 1) : std::min<Rank>(size() - 1, 2)));
+    EXPECT_EQ(counters.messages_sent, 4 * (size() - 1)) << "a header and three segments for each peer";
     EXPECT_EQ(counters.operations, 1U);
     EXPECT_EQ(operation->bytes_moved(), 2 * share * (size() - 1));
   });
@@ -137,7 +183,6 @@ TEST_P(Communicators, BroadcastFromEachRoot) {
   });
 }
 
-// Channels acknowledge small messages only in batches. Together these exceed the flow-control window.
 TEST_P(Communicators, SmallMessagesDoNotUseUpTheRoomForLargeOnes) {
   const Group group(GetParam(), patient());
   const Bytes small = pattern(60'000, 0);

@@ -58,7 +58,7 @@ void expect_mismatch(const Group& group, const Start& start, const std::string& 
       continue;
     }
     ++mismatches;
-    EXPECT_THAT(failure.failure.message, HasSubstr(words));
+    EXPECT_THAT(failure.failure.message, ::testing::AnyOf(HasSubstr(words), HasSubstr("has not planned")));
     EXPECT_TRUE(rank == last || failure.suspects == std::vector<Rank>{last}) << failure.failure.message;
   }
   EXPECT_GE(mismatches, 1);
@@ -91,7 +91,7 @@ TEST_P(CommunicatorFailures, BothSidesNameBothTagsAndBothRanks) {
     const CommFailure& failure = failures.at(rank);
     EXPECT_EQ(failure.failure.kind, FailureKind::kMismatch) << failure.failure.message;
     EXPECT_EQ(failure.suspects, std::vector<Rank>{1 - rank});
-    EXPECT_EQ(failure.tag, tag(rank + 1));
+    EXPECT_EQ(failure.tag, tag(rank + 1).as(OperationKind::kTransfer));
     for (const char* part : {"rank 0", "rank 1", "operation 1", "operation 2"}) {
       EXPECT_THAT(failure.failure.message, HasSubstr(part));
     }
@@ -149,6 +149,31 @@ TEST_P(CommunicatorFailures, AnotherRoot) {
       "roots");
 }
 
+// Only workers 0 and 1 disagree, about the piece from 1 to 0. A barrier follows, so that nobody waits for the limit.
+TEST_P(CommunicatorFailures, APieceThatOnlyOneSideHasPlannedNeverReachesABuffer) {
+  constexpr std::size_t kLong = 3'000'000;
+  const std::vector<std::pair<std::size_t, std::size_t>> all_sizes{{10, 0},    {0, 10},     {10, 11},   {kLong, 0},
+                                                                   {0, kLong}, {10, kLong}, {kLong, 10}};
+  for (const auto& [sent, expected] : all_sizes) {
+    const Group group(GetParam(), patient());
+    const Bytes given = pattern(sent, 1);
+    Bytes taken(expected);
+    const std::map<Rank, CommFailure> failures = failures_of(group, [&](Communicator& communicator) {
+      Pieces pieces = communicator.empty_pieces();
+      if (communicator.rank() == 0) pieces.from[1] = taken;
+      if (communicator.rank() == 1) pieces.to[0] = given;
+      (void)communicator.exchange(tag(0), pieces);
+      return communicator.barrier(tag(1));
+    });
+    const auto is_mismatch = [&](Rank rank) {
+      return failures.contains(rank) && failures.at(rank).failure.kind == FailureKind::kMismatch;
+    };
+    EXPECT_TRUE(failures.contains(0)) << sent << " " << expected;
+    EXPECT_TRUE(is_mismatch(0) || is_mismatch(1)) << sent << " " << expected;
+    EXPECT_TRUE(taken == Bytes(expected));
+  }
+}
+
 TEST_P(CommunicatorFailures, ATransferOfAnotherSize) {
   const Group group(GetParam(), patient());
   std::vector<Bytes> buffers(size(), Bytes(2000));
@@ -182,8 +207,8 @@ TEST_P(CommunicatorFailures, WhoeverDoesNotComeIsWaitedForUntilTheLimit) {
     if (failure.failure.kind == FailureKind::kTimeout) {
       timeouts.fetch_add(1);
       EXPECT_GE(std::chrono::steady_clock::now() - begin, hasty().operation) << "counted from the call";
-      EXPECT_EQ(failure.tag, tag(5)) << "the oldest";
-      EXPECT_EQ(failure.suspects.size(), is_nccl(GetParam().kind) ? 0U : 1U) << "NCCL does not say who";
+      EXPECT_EQ(failure.tag.index, 5U) << "the oldest";
+      EXPECT_EQ(failure.suspects, GetParam().kind == Kind::kNccl ? std::vector<Rank>{} : std::vector{absent});
       EXPECT_THAT(failure.failure.message, HasSubstr("within 1000 ms"));
     } else {
       EXPECT_EQ(failure.failure.kind, FailureKind::kLost) << failure.failure.message;
@@ -195,7 +220,7 @@ TEST_P(CommunicatorFailures, WhoeverDoesNotComeIsWaitedForUntilTheLimit) {
 }
 
 TEST_P(CommunicatorFailures, AFailureIsFinal) {
-  const Group group(GetParam(), is_nccl(GetParam().kind) ? hasty() : patient());
+  const Group group(GetParam(), patient());
   group.ranks[0]->abort("enough");
   for (std::uint64_t index = 0; index < 3; ++index) {
     const auto operation = group.ranks[0]->barrier(tag(index));
@@ -210,8 +235,7 @@ TEST_P(CommunicatorFailures, AFailureIsFinal) {
   for (Rank rank = 1; rank < size(); ++rank) {
     const auto result = group.ranks[rank]->wait(group.ranks[rank]->barrier(tag(0)));
     ASSERT_FALSE(result);
-    const bool may_not_hear = is_nccl(GetParam().kind) && result.failure().kind == FailureKind::kTimeout;
-    EXPECT_TRUE(result.failure().kind == FailureKind::kLost || may_not_hear) << result.failure().message;
+    EXPECT_EQ(result.failure().kind, FailureKind::kLost) << result.failure().message;
   }
 }
 

@@ -102,9 +102,8 @@ class Formations : public ::testing::TestWithParam<Kind> {
     options.address = "127.0.0.1";
     options.prefix = prefix;
     options.formation = formation;
-    return connect_staged_nccl(store_, NcclLibrary(CONCERTO_FAKE_NCCL), std::make_unique<FakeDevice>(),
-                               std::make_unique<FakeDevice>(FakeDevice::Copies::kOwnMemory), place, size, options,
-                               limits);
+    return connect_nccl(store_, NcclLibrary(CONCERTO_FAKE_NCCL), std::make_unique<FakeDevice>(), place, size, options,
+                        limits);
   }
 
   JobAuthority authority_{"job"};
@@ -227,7 +226,7 @@ TEST_P(FormationsWithVictim, SurvivorsGoOnWheneverItIsKilledOrStoppedAndNothingL
   EXPECT_LT(entries_of("/proc/self/task"), threads + kRounds);  // one that was joined is listed a little longer
 }
 
-INSTANTIATE_TEST_SUITE_P(All, Formations, ::testing::Values(Kind::kGloo, Kind::kChannel, Kind::kStagedNccl),
+INSTANTIATE_TEST_SUITE_P(All, Formations, ::testing::Values(Kind::kGloo, Kind::kChannel, Kind::kNccl),
                          [](const auto& one) { return name_of(one.param); });
 INSTANTIATE_TEST_SUITE_P(OverSockets, FormationsWithVictim, ::testing::Values(Kind::kGloo, Kind::kChannel),
                          [](const auto& one) { return name_of(one.param); });

@@ -5,8 +5,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "base/checksum.hpp"
-#include "comm/collectives/scheduled_communicator.hpp"
+#include "comm/collectives/host_communicator.hpp"
 #include "comm/gloo/gloo_transport.hpp"
 #include "comm/gloo/plain_channels.hpp"
 #include "groups.hpp"
@@ -53,7 +52,8 @@ TEST_F(Gloo, APeerThatDiesWhileConnectingDoesNotAbortTheProcess) {
     ASSERT_EQ(::setsockopt(peer.descriptor(), SOL_SOCKET, SO_LINGER, &reset, sizeof reset), 0);
   }
   ASSERT_TRUE(Socket::await_any({&connection}, deadline));
-  const Result<void> adopted = GlooTransport::open(0, 2)->adopt(1, 0, std::move(connection));
+  HostCommunicator events(0, 2, patient());
+  const Result<void> adopted = GlooTransport::open(0, 2, events)->adopt(1, std::move(connection));
   ASSERT_FALSE(adopted);
   EXPECT_EQ(adopted.failure().kind, FailureKind::kLost);
 }
@@ -65,10 +65,10 @@ TEST_F(Gloo, AllUseChannelsIfOneWorkerHasNoGloo) {
   auto other = std::async(std::launch::async, [&] { return make(0, 2, options, patient().connect); });
   FolderStore store(folder.path());
   ASSERT_TRUE(store.put(rendezvous_key(1, options.prefix), "2 127.0.0.1:1 without Gloo", 0));
-  auto channels = connect_plain_channels(store, 1, 2, options, patient());
+  HostCommunicator own(1, 2, patient());
+  auto channels = connect_plain_channels(store, 1, 2, options, patient(), own);
   ASSERT_TRUE(channels) << channels.failure().message;
-  ScheduledCommunicator own("channel", 1, 2, checksum(std::as_bytes(std::span(options.prefix))),
-                            std::move(channels).value(), patient());
+  own.attach("channel", std::move(channels).value());
   const auto made = other.get();
   ASSERT_TRUE(made) << made.failure().message;
   EXPECT_EQ(made.value()->name(), "channel");

@@ -1,5 +1,5 @@
 // Groups of ranks for the communicator suite: threads of this process, over memory, over TCP, over TLS, and with a fake
-// NCCL whose device memory is the host's, with buffers on the device and, staged, of the host.
+// NCCL, whose communicator passes these operations on to its hosts.
 #pragma once
 
 #include <algorithm>
@@ -28,7 +28,7 @@ namespace concerto {
 using std::chrono::milliseconds;
 
 /// Which implementation.
-enum class Kind { kInproc, kGloo, kChannel, kNccl, kStagedNccl };
+enum class Kind { kInproc, kGloo, kChannel, kNccl };
 
 struct Case {
   Kind kind;
@@ -37,16 +37,13 @@ struct Case {
 inline std::string name_of(Kind kind) {
   return kind == Kind::kInproc ? "inproc" : kind == Kind::kGloo ? "gloo" : kind == Kind::kChannel ? "channel" : "nccl";
 }
-inline bool is_nccl(Kind kind) {
-  return kind == Kind::kNccl || kind == Kind::kStagedNccl;
-}
 inline void PrintTo(const Case& one, std::ostream* out) {
-  *out << (one.kind == Kind::kStagedNccl ? "staged_" : "") << name_of(one.kind) << one.size;
+  *out << name_of(one.kind) << one.size;
 }
 /// Groups of these sizes of every kind.
 inline std::vector<Case> cases_of(const std::vector<Rank>& sizes) {
   std::vector<Case> all;
-  for (const Kind kind : {Kind::kInproc, Kind::kGloo, Kind::kChannel, Kind::kNccl, Kind::kStagedNccl}) {
+  for (const Kind kind : {Kind::kInproc, Kind::kGloo, Kind::kChannel, Kind::kNccl}) {
     for (const Rank size : sizes) all.push_back({kind, size});
   }
   return all;
@@ -111,15 +108,9 @@ class Group {
     }
     NcclOptions of_devices;
     of_devices.address = "127.0.0.1";
-    of_devices.ring_purpose = Purpose::kItemParts;
     if (one.kind == Kind::kNccl) {
       return connect_nccl(store, NcclLibrary(CONCERTO_FAKE_NCCL), std::make_unique<FakeDevice>(), rank, one.size,
                           of_devices, limits);
-    }
-    if (one.kind == Kind::kStagedNccl) {
-      return connect_staged_nccl(store, NcclLibrary(CONCERTO_FAKE_NCCL), std::make_unique<FakeDevice>(),
-                                 std::make_unique<FakeDevice>(FakeDevice::Copies::kOwnMemory), rank, one.size,
-                                 of_devices, limits);
     }
     GlooOptions options;
     options.address = "127.0.0.1";

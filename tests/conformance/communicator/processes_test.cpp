@@ -75,7 +75,7 @@ class Processes : public ::testing::TestWithParam<Kind> {
     FolderStore store(folder_.path());
     std::unique_ptr<Network> network;
     auto made = make(rank, store, network, limits);
-    if (!made) return tell(rank, {made.failure(), OperationKind::kBarrier, {}, {}});
+    if (!made) return tell(rank, {made.failure()});
     Communicator& communicator = *made.value();
     for (std::uint64_t index = 0;; ++index) {
       if (!communicator.wait(communicator.all_gather(tag(index), buffer, layout.blocks))) break;

@@ -131,8 +131,8 @@ class SimulatedGpuTest(SimulatedJobs):
                 self.assertLess(counts["bytes_to_device"] + counts["bytes_to_host"],
                                 50000 + decompositions * 3 * 64 * 64 * 4)
                 self.assertLessEqual(counts["synchronizations"], 4 + decompositions)
-                self.assertEqual(counts["broadcasts"], 0)
-                self.assertEqual(counts["all_gathers"] > 0, workers > 1)
+                self.assertEqual(counts["nccl_groups"] > 0, workers > 1)
+                self.assertLessEqual(counts["host_agreements"], counts["nccl_groups"])
 
     def test_a_job_that_is_accepted_fits(self):
         self.make_data(users=160000, items=4000, entries=300000)

@@ -15,6 +15,7 @@ constexpr Status kInvalidValue = 1;
 constexpr Status kOutOfMemory = 2;
 constexpr Status kInvalidDevice = 101;
 constexpr Status kNotReady = 600;
+constexpr int kHighestPriority = -5;
 
 FakeStream& stream_of(void* stream) {
   return *static_cast<FakeStream*>(stream);
@@ -38,7 +39,13 @@ Status cudaDeviceGetPCIBusId(char* name, int length, int) {
                       visible == nullptr ? 0 : std::atoi(visible));
   return kSuccess;
 }
-Status cudaStreamCreateWithFlags(void** stream, unsigned) {
+Status cudaDeviceGetStreamPriorityRange(int* lowest, int* highest) {
+  *lowest = 0;
+  *highest = kHighestPriority;
+  return kSuccess;
+}
+Status cudaStreamCreateWithPriority(void** stream, unsigned, int priority) {
+  simulated_gpu::count(priority == kHighestPriority ? "urgent_streams" : "ordinary_streams");
   *stream = simulated_gpu::open_stream(FakeStream::Pace::kEager);
   return kSuccess;
 }

@@ -315,6 +315,7 @@ Status ncclGroupStart() {
 Status ncclGroupEnd() {
   Group& open = group();
   if (--open.depth > 0) return Status::kSuccess;
+  simulated_gpu::count("nccl_groups");
   const Status status = launch(std::exchange(open.messages, {}));
   const std::lock_guard lock(world().mutex);
   --world().report.open_groups;
@@ -322,33 +323,12 @@ Status ncclGroupEnd() {
 }
 
 Status ncclSend(const void* give, std::size_t count, int, int peer, Comm comm, DeviceStreamHandle stream) {
+  if (const std::lock_guard lock(world().mutex); world().orders.refuse_sends) return Status::kInvalidArgument;
   return add("sends", {{comm, static_cast<FakeStream*>(stream), comm->rank, peer, give, nullptr, count}});
 }
 
 Status ncclRecv(void* take, std::size_t count, int, int peer, Comm comm, DeviceStreamHandle stream) {
   return add("receives", {{comm, static_cast<FakeStream*>(stream), peer, comm->rank, nullptr, take, count}});
-}
-
-Status ncclBroadcast(const void* give, void* take, std::size_t count, int, int root, Comm comm,
-                     DeviceStreamHandle stream) {
-  if (const std::lock_guard lock(world().mutex); world().orders.refuse_broadcasts) return Status::kInvalidArgument;
-  std::vector<Message> messages;
-  for (int peer = 0; peer < comm->ranks; ++peer) {
-    if (peer == root || (comm->rank != root && comm->rank != peer)) continue;
-    messages.push_back({comm, static_cast<FakeStream*>(stream), root, peer, give, take, count});
-  }
-  return add("broadcasts", std::move(messages));
-}
-
-Status ncclAllGather(const void* give, void* take, std::size_t count, int, Comm comm, DeviceStreamHandle stream) {
-  std::vector<Message> messages;
-  for (int peer = 0; peer < comm->ranks; ++peer) {
-    char* place = static_cast<char*>(take) + static_cast<std::size_t>(peer) * count;
-    messages.push_back({comm, static_cast<FakeStream*>(stream), comm->rank, peer, give, place, count});
-    if (peer == comm->rank) continue;  // one message is both
-    messages.push_back({comm, static_cast<FakeStream*>(stream), peer, comm->rank, nullptr, place, count});
-  }
-  return add("all_gathers", std::move(messages));
 }
 
 }  // extern "C"

@@ -20,7 +20,7 @@ struct FakeNcclOrders {
   bool hang_abort = false;  ///< until it is set to false
   bool hang_finalize = false;
   bool hang_launch = false;  ///< the call does not return, until it is set to false
-  bool refuse_broadcasts = false;
+  bool refuse_sends = false;
   /// Whether the calling thread has a device; null: all have.
   bool (*has_device)() = nullptr;
 };

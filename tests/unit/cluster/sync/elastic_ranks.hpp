@@ -35,22 +35,15 @@ class TappedCommunicator final : public Communicator {
   [[nodiscard]] std::string_view name() const noexcept override { return inner_->name(); }
   [[nodiscard]] Rank rank() const noexcept override { return inner_->rank(); }
   [[nodiscard]] Rank size() const noexcept override { return inner_->size(); }
-  OperationHandle all_gather(const OperationTag& tag, std::span<std::byte> buffer,
-                             std::span<const GatherBlock> blocks) override {
-    if (tag.purpose == Purpose::kEpochSums) {
+  OperationHandle exchange(const OperationTag& tag, const Pieces& pieces) override {
+    if (tag.purpose == Purpose::kEpochSums && tag.kind == OperationKind::kAllGather) {
       for (const OperationHandle& receipt : receipts_) EXPECT_NE(receipt->state(), OperationState::kPending);
       receipts_.clear();
     }
-    return tapped(tag).all_gather(tag, buffer, blocks);
+    // An all-gather can take several exchanges, and is shown only once.
+    const bool is_continued = std::exchange(last_, tag) == tag && tag.kind == OperationKind::kAllGather;
+    return (is_continued ? *inner_ : tapped(tag)).exchange(tag, pieces);
   }
-  OperationHandle gather(const OperationTag& tag, Rank root, std::span<const std::byte> mine,
-                         std::span<std::byte> received, std::span<const std::size_t> sizes) override {
-    return tapped(tag).gather(tag, root, mine, received, sizes);
-  }
-  OperationHandle broadcast(const OperationTag& tag, Rank root, std::span<std::byte> buffer) override {
-    return tapped(tag).broadcast(tag, root, buffer);
-  }
-  OperationHandle barrier(const OperationTag& tag) override { return tapped(tag).barrier(tag); }
   OperationHandle send(const OperationTag& tag, Rank to, std::span<const std::byte> buffer) override {
     return tapped(tag).send(tag, to, buffer);
   }
@@ -71,6 +64,7 @@ class TappedCommunicator final : public Communicator {
   Communicator* inner_;
   std::function<void(const OperationTag&)> tap_;
   std::vector<OperationHandle> receipts_;
+  OperationTag last_;
 };
 
 struct ElasticCase {

@@ -195,7 +195,9 @@ TEST_F(StrongRecovery, PartitionedAlsSurvivesALossAtAnyExchangeOfAnEpoch) {
   c.options.cg_steps = 4;
   c.options.epochs = 3;
   const double expected = undisturbed(c).epochs.back().loss.value_or(NAN);
-  for (std::uint32_t count = 60; count < 135; count += 5) {
+  std::uint32_t operations = 0;
+  ElasticRanks(c, 3).train({0, [&](const OperationTag&) { return ++operations == 0; }});
+  for (std::uint32_t count = operations / 3; count <= 2 * operations / 3; count += 2) {
     ElasticRanks ranks(c, 3);
     ASSERT_EQ(ranks.train(cut_at_operation(count % 3, count)), Ending::kInterrupted);
     EXPECT_NEAR(to_the_end(ranks).epochs.back().loss.value_or(NAN), expected, 2e-3 * expected) << count;

@@ -1,6 +1,7 @@
-// Headers of operations: their bytes, damage, and what is said when two ranks do not agree.
+// Headers of operations: their bytes, and what is said when two workers do not agree.
 #include "comm/collectives/operation_header.hpp"
 
+#include <string>
 #include <vector>
 
 #include <gmock/gmock.h>
@@ -11,81 +12,60 @@ namespace {
 
 using ::testing::HasSubstr;
 
-OperationHeader some_header(Rank sender) {
-  return {OperationKind::kAllGather, 3,  sender, {1, Purpose::kItemParts, std::uint64_t{1} << 40, 4},
-          std::uint64_t{1} << 33,    77, 88};
+OperationHeader some_header(std::uint64_t gives, std::uint64_t takes) {
+  return {{1, Purpose::kItemParts, std::uint64_t{1} << 40U, 4, OperationKind::kAllGather, 77},
+          OperationRole::kRound,
+          9,
+          gives,
+          takes};
 }
 
-TEST(OperationHeader, ComesBackAsItWas) {
-  for (const OperationKind kind : {OperationKind::kAllGather, OperationKind::kBarrier, OperationKind::kReceive}) {
-    OperationHeader header = some_header(5);
-    header.kind = kind;
-    EXPECT_EQ(decode(encode(header)), header);
+std::string objection_to(const OperationHeader& theirs) {
+  const auto failure = disagreement(some_header(10, 20), theirs, 2, 5, {});
+  if (!failure) return "";
+  EXPECT_EQ(failure->failure.kind, FailureKind::kMismatch);
+  EXPECT_EQ(failure->suspects, std::vector<Rank>{5});
+  return failure->failure.message;
+}
+
+TEST(OperationHeader, CarriesItsPieceOnlyIfThatIsShort) {
+  for (const std::size_t bytes : {std::size_t{0}, kShortPieceBytes, kShortPieceBytes + 1}) {
+    const OperationHeader header = some_header(bytes, std::uint64_t{1} << 33U);
+    const std::vector<std::byte> message = encode(header, std::vector<std::byte>(bytes));
+    EXPECT_EQ(message.size(), kHeaderBytes + (bytes > kShortPieceBytes ? 0 : bytes));
+    EXPECT_EQ(decode(message), header);
   }
 }
 
-TEST(OperationHeader, AnyBitThatChangesIsNoticed) {
-  const HeaderBytes sound = encode(some_header(5));
-  for (std::size_t bit = 0; bit < 8 * kHeaderBytes; ++bit) {
-    HeaderBytes bytes = sound;
-    bytes[bit / 8] ^= std::byte{static_cast<unsigned char>(1U << bit % 8)};
-    EXPECT_EQ(decode(bytes), std::nullopt) << bit;
-    const auto failure = disagreement(some_header(2), bytes, 5);
-    ASSERT_TRUE(failure);
-    EXPECT_EQ(failure->kind, FailureKind::kCorrupt);
-    EXPECT_THAT(failure->message, HasSubstr("rank 5"));
-  }
+TEST(OperationHeader, RejectsAMessageOfAnotherLengthOrWithAnUnknownRole) {
+  const std::vector<std::byte> piece(10);
+  OperationHeader header = some_header(piece.size(), 0);
+  std::vector<std::byte> message = encode(header, piece);
+  for (std::size_t length = 0; length < message.size(); ++length)
+    EXPECT_FALSE(decode(std::span(message).first(length))) << length;
+  message.emplace_back();
+  EXPECT_FALSE(decode(message));
+  header.role = std::bit_cast<OperationRole>(std::uint8_t{3});
+  EXPECT_FALSE(decode(encode(header, piece)));
 }
 
-TEST(OperationHeader, RanksOfOneOperationAgree) {
-  EXPECT_FALSE(disagreement(some_header(2), encode(some_header(5)), 5));
-}
-
-TEST(OperationHeader, WhoeverSaysItIsAnotherRankIsNotBelieved) {
-  const auto failure = disagreement(some_header(2), encode(some_header(4)), 5);
-  ASSERT_TRUE(failure);
-  EXPECT_EQ(failure->kind, FailureKind::kCorrupt);
+TEST(OperationHeader, WorkersAgreeIfEachExpectsWhatTheOtherSends) {
+  EXPECT_EQ(objection_to(some_header(20, 10)), "");
+  EXPECT_THAT(objection_to(some_header(21, 10)), HasSubstr("the sizes are 20 and 21 bytes"));
+  EXPECT_THAT(objection_to(some_header(20, 11)), HasSubstr("the sizes are 10 and 11 bytes"));
+  OperationHeader theirs = some_header(20, 10);
+  theirs.tag.layout = 0;
+  EXPECT_THAT(objection_to(theirs), HasSubstr("partitioned differently"));
 }
 
 TEST(OperationHeader, AnotherTagOrKindIsNamedWithBothRanks) {
-  OperationHeader theirs = some_header(5);
+  OperationHeader theirs = some_header(20, 10);
   theirs.tag.index = 9;
-  theirs.kind = OperationKind::kBarrier;
-  const auto failure = disagreement(some_header(2), encode(theirs), 5);
-  ASSERT_TRUE(failure);
-  EXPECT_EQ(failure->kind, FailureKind::kMismatch);
+  theirs.tag.kind = OperationKind::kBarrier;
   EXPECT_EQ(
-      failure->message,
+      objection_to(theirs),
       "rank 2 is at all-gather (membership 1, step 1099511627776, item partitions, operation 4), but rank 5 is at "
       "barrier (membership 1, step 1099511627776, item partitions, operation 9)");
-}
-
-TEST(OperationHeader, WhatDiffersWithinAnOperationIsSaid) {
-  const auto said = [](const OperationHeader& theirs) {
-    const auto failure = disagreement(some_header(2), encode(theirs), 5);
-    return failure && failure->kind == FailureKind::kMismatch ? failure->message : "";
-  };
-  OperationHeader theirs = some_header(5);
-  theirs.bytes = 10;
-  EXPECT_THAT(said(theirs), HasSubstr("the sizes are 8589934592 and 10 bytes"));
-  theirs = some_header(5);
-  theirs.layout = 0;
-  EXPECT_THAT(said(theirs), HasSubstr("partitioned differently"));
-  theirs = some_header(5);
-  theirs.root = 0;
-  EXPECT_THAT(said(theirs), HasSubstr("the roots are 3 and 0"));
-  theirs = some_header(5);
-  theirs.group = 0;
-  EXPECT_THAT(said(theirs), HasSubstr("different groups"));
-}
-
-TEST(OperationHeader, LayoutsDifferByOwnersPlacesAndOrder) {
-  const std::vector<GatherBlock> blocks{{0, 0, 4}, {1, 4, 4}};
-  const std::vector<GatherBlock> swapped{{1, 0, 4}, {0, 4, 4}};
-  EXPECT_EQ(layout_digest(8, blocks), layout_digest(8, blocks));
-  EXPECT_NE(layout_digest(8, blocks), layout_digest(8, swapped));
-  EXPECT_NE(layout_digest(8, blocks), layout_digest(9, blocks));
-  EXPECT_NE(layout_digest(std::vector<std::size_t>{1, 2}), layout_digest(std::vector<std::size_t>{2, 1}));
 }
 
 }  // namespace

@@ -1,7 +1,7 @@
-// The communicator of devices against a fake NCCL that fails, hangs and lies when told to. What it does when all is
-// well is in the conformance suite.
+// The communicator of devices against a fake NCCL that fails, hangs and lies when told to. Its operations on host
+// memory are in the conformance suite.
+#include <deque>
 #include <future>
-#include <map>
 #include <stop_token>
 #include <string>
 #include <thread>
@@ -12,6 +12,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/gpu/device_counters.hpp"
 #include "nccl_ranks.hpp"
 
 namespace concerto {
@@ -34,12 +35,7 @@ TEST_F(Nccl, NothingIsCalledOnACommunicatorInProgress) {
   access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.slow_polls = 20; });
   make_all(2);
   each([&](Rank rank) {
-    Bytes buffer(1000 * (rank + 1));
-    const std::vector<std::size_t> sizes{1000, 2000};
-    Bytes received(rank == 0 ? 3000 : 0);
-    for (std::uint64_t index = 0; index < 3; ++index) {
-      EXPECT_TRUE(ranks[rank]->wait(ranks[rank]->gather(tag(index), 0, buffer, received, sizes)));
-    }
+    for (std::uint64_t index = 0; index < 3; ++index) EXPECT_TRUE(GpuRound(*ranks[rank]).run(index));
   });
   ranks.clear();
   EXPECT_EQ(report().misused, 0);
@@ -47,53 +43,129 @@ TEST_F(Nccl, NothingIsCalledOnACommunicatorInProgress) {
 }
 
 TEST_F(Nccl, InputsAreTakenWhenTheirStreamHasMadeThem) {
-  FakeStream compute;
-  options.stream = &compute;
   make_all(2);
-  Bytes given(100, std::byte{0});
-  Bytes taken(100, std::byte{0});
+  GpuRound late(*ranks[0]);
+  GpuRound early(*ranks[1]);
+  const Bytes result = std::exchange(late.given, Bytes(late.given.size()));
   std::promise<void> may_compute;
-  compute.put([&, ready = may_compute.get_future().share()] {
-    ready.wait();
-    std::fill(given.begin(), given.end(), std::byte{7});
+  FakeStream compute;
+  compute.put([&, permission = may_compute.get_future().share()] {
+    permission.wait();
+    std::ranges::copy(result, late.given.begin());
   });
-  Bytes spread(100, std::byte{0});
-  const auto from_root = ranks[0]->broadcast(tag(1), 0, given);
-  const auto to_other = ranks[1]->broadcast(tag(1), 0, spread);
-  const auto sent = ranks[0]->send(tag(0), 1, given);
-  const auto received = ranks[1]->receive(tag(0), 0, taken);
-  EXPECT_EQ(received->state(), OperationState::kPending);
+  late.ready.record(&compute);
+  const OperationHandle of_late = late.start(0);
+  const OperationHandle of_early = early.start(0);
+  EXPECT_TRUE(ranks[0]->wait(of_late) && ranks[1]->wait(of_early)) << "a handle does not wait for the GPU";
+  EXPECT_FALSE(early.done.mark().is_reached());
   may_compute.set_value();
-  EXPECT_TRUE(ranks[0]->wait(sent));
-  EXPECT_TRUE(ranks[1]->wait(received));
-  EXPECT_EQ(taken, Bytes(100, std::byte{7}));
-  EXPECT_TRUE(ranks[0]->wait(from_root));
-  EXPECT_TRUE(ranks[1]->wait(to_other));
-  EXPECT_EQ(spread, taken);
-  ranks.clear();
+  EXPECT_TRUE(late.finish(of_late));
+  EXPECT_TRUE(early.finish(of_early));
+}
+
+std::uint64_t count_of(DeviceCount what) {
+  return device_counts().at(std::to_underlying(what));
+}
+
+TEST_F(Nccl, AnnouncedRoundsTakeOneGroupEachAndOneExchangeBetweenTheHostsTogether) {
+  constexpr Rank kWorkers = 4;
+  constexpr std::uint32_t kRounds = 6;
+  make_all(kWorkers);
+  const std::uint64_t groups = count_of(DeviceCount::kNcclGroups);
+  const std::uint64_t agreements = count_of(DeviceCount::kHostAgreements);
+  each([&](Rank rank) {
+    Communicator& own = *ranks[rank];
+    std::vector<std::uint64_t> digests;
+    for (Rank peer = 0; peer < kWorkers; ++peer) digests.insert(digests.end(), {10 * rank + peer, 10 * peer + rank});
+    (void)device_collectives(own)->agree_on_rounds(tag(0), kRounds, digests);
+    std::deque<GpuRound> rounds;
+    std::vector<OperationHandle> operations;
+    for (std::uint32_t k = 0; k < kRounds; ++k) operations.push_back(rounds.emplace_back(own, 1 + k).start(k));
+    for (std::uint32_t k = 0; k < kRounds; ++k) EXPECT_TRUE(rounds[k].finish(operations[k]));
+    EXPECT_EQ(own.counters().messages_sent, kWorkers - 1);
+    EXPECT_EQ(own.counters().bytes_sent, (kWorkers - 1) * kRounds * (kRounds + 1) / 2);
+    EXPECT_TRUE(GpuRound(own).run(kRounds));
+    EXPECT_EQ(own.counters().messages_sent, 2 * (kWorkers - 1)) << "a further round is agreed on by itself";
+  });
+  EXPECT_EQ(count_of(DeviceCount::kNcclGroups) - groups, kWorkers * (kRounds + 1));
+  EXPECT_EQ(count_of(DeviceCount::kHostAgreements) - agreements, kWorkers * 2);
+  EXPECT_EQ(report().launches, kWorkers * (kRounds + 1));
+  EXPECT_EQ(report().misused, 0);
+}
+
+TEST_F(Nccl, AnEmptyPieceTakesNoCall) {
+  make_all(3);
+  const std::uint64_t calls = count_of(DeviceCount::kSends) + count_of(DeviceCount::kReceives);
+  each([&](Rank rank) { EXPECT_TRUE(GpuRound(*ranks[rank], 0).run(0)); });
+  EXPECT_EQ(count_of(DeviceCount::kSends) + count_of(DeviceCount::kReceives), calls);
+}
+
+class NcclDisagreement : public Nccl {
+ protected:
+  /// Lets three workers start an operation each, and expects that NCCL sees none of them.
+  void expect_mismatch(const std::function<OperationHandle(Communicator&, GpuRound&)>& start, const char* words) {
+    make_all(3);
+    each([&](Rank rank) {
+      GpuRound round(*ranks[rank]);
+      EXPECT_FALSE(ranks[rank]->wait(start(*ranks[rank], round)));
+    });
+    std::string mismatches;
+    for (const auto& rank : ranks) {
+      const Failure failure = rank->failure().value_or(CommFailure{}).failure;
+      if (failure.kind == FailureKind::kMismatch) mismatches += failure.message;
+    }
+    EXPECT_THAT(mismatches, HasSubstr(words));
+    EXPECT_EQ(report().launches, 0);
+  }
+};
+
+TEST_F(NcclDisagreement, OfTwoWorkersOnADigestAlsoStopsTheThird) {
+  expect_mismatch(
+      [](Communicator& own, GpuRound& round) {
+        std::vector<std::uint64_t> digests(6, 7);
+        if (own.rank() == 1) digests[4] = 8;
+        (void)device_collectives(own)->agree_on_rounds(tag(0), 2, digests);
+        return round.start(1);
+      },
+      "have planned different sizes");
+}
+
+TEST_F(NcclDisagreement, OnTheNumberOfRounds) {
+  expect_mismatch(
+      [](Communicator& own, GpuRound& round) {
+        (void)device_collectives(own)->agree_on_rounds(tag(0), own.rank() == 1 ? 3 : 2, std::vector<std::uint64_t>(6));
+        return round.start(1);
+      },
+      "numbers of rounds");
+}
+
+TEST_F(NcclDisagreement, OnTheSizeOfARoundThatWasNotAnnounced) {
+  expect_mismatch(
+      [](Communicator& own, GpuRound& round) {
+        if (own.rank() == 2) round.taken[0].resize(9);
+        return round.start(0);
+      },
+      "have planned different sizes");
+}
+
+TEST_F(NcclDisagreement, OnTheTagOfARoundThatWasNotAnnounced) {
+  expect_mismatch([](Communicator& own, GpuRound& round) { return round.start(own.rank() == 2 ? 6 : 5); },
+                  "at GPU exchange (membership 1, step 0, user factors, operation 6)");
 }
 
 TEST_F(Nccl, AnErrorOfARemoteRankIsALossAndEverythingIsAborted) {
   limits.operation = milliseconds(2'000);
   make_all(3);
   access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.error_after = {{1, 3}}; });
-  std::map<Rank, FailureKind> kinds;
-  std::mutex mutex;
   each([&](Rank rank) {
-    Bytes buffer(3000);
-    const std::vector<GatherBlock> blocks{{0, 0, 1000}, {1, 1000, 500}, {2, 1500, 1500}};
-    for (std::uint64_t index = 0;; ++index) {
-      if (!ranks[rank]->wait(ranks[rank]->all_gather(tag(index), buffer, blocks))) break;
-    }
-    const std::lock_guard lock(mutex);
-    kinds[rank] = ranks[rank]->failure()->failure.kind;
-    if (rank == 1) {
-      EXPECT_THAT(ranks[rank]->failure()->failure.message, HasSubstr("remote process"));
-    }
+    GpuRound round(*ranks[rank]);
+    for (std::uint64_t index = 0; round.run(index);) ++index;
+    ranks[rank]->abort("the buffers are about to be freed");
   });
-  EXPECT_EQ(kinds.at(1), FailureKind::kLost);
-  EXPECT_EQ(kinds.at(0), FailureKind::kTimeout) << "NCCL told it nothing";
-  EXPECT_EQ(kinds.at(2), FailureKind::kTimeout);
+  EXPECT_EQ(ranks[1]->failure()->failure.kind, FailureKind::kLost);
+  EXPECT_THAT(ranks[1]->failure()->failure.message, HasSubstr("remote process"));
+  EXPECT_EQ(ranks[0]->failure()->failure.kind, FailureKind::kTimeout) << "NCCL told it nothing";
+  EXPECT_EQ(ranks[2]->failure()->failure.kind, FailureKind::kTimeout);
   ranks.clear();
   EXPECT_EQ(report().aborted, 3);
 }
@@ -112,27 +184,31 @@ TEST_F(Nccl, AnErrorIsNoticedWhileNothingIsPending) {
 }
 
 TEST_F(Nccl, WorkThatIsTakenAndNeverDoneIsATimeout) {
-  limits.operation = milliseconds(200);
-  make_all(1);
+  limits.operation = milliseconds(2'000);
+  make_all(2);
   access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.swallow_after = {{0, 0}}; });
-  Bytes buffer(10);
-  const auto result = ranks[0]->wait(gather_alone(*ranks[0], buffer));
-  ASSERT_FALSE(result);
-  EXPECT_EQ(result.failure().kind, FailureKind::kTimeout);
+  each([&](Rank rank) {
+    EXPECT_FALSE(GpuRound(*ranks[rank]).run(0));
+    EXPECT_EQ(ranks[rank]->failure()->failure.kind, FailureKind::kTimeout);
+  });
 }
 
 /// Sends 10 bytes to the next rank and receives from the one before; odd ranks start with the latter.
 bool pass_on(Communicator& communicator, std::uint64_t pass, std::size_t expected_bytes = 10) {
+  DeviceCollectives& devices = *device_collectives(communicator);
   const Rank self = communicator.rank();
   const Rank from = (self + communicator.size() - 1) % communicator.size();
   const OperationTag of_pass{1, Purpose::kItemParts, pass, 0};
   const Bytes given(10, static_cast<std::byte>(self + 1));
   Bytes taken(expected_bytes);
-  OperationHandle received = self % 2 == 1 ? communicator.receive(of_pass, from, taken) : nullptr;
-  const OperationHandle sent = communicator.send(of_pass, (self + 1) % communicator.size(), given);
-  if (!received) received = communicator.receive(of_pass, from, taken);
-  const bool is_sent = static_cast<bool>(communicator.wait(sent));
-  return communicator.wait(received) && is_sent && taken == Bytes(10, static_cast<std::byte>(from + 1));
+  FakeEvent event;
+  const StreamOrder order{&event, &event};
+  OperationHandle received = self % 2 == 1 ? devices.receive_in_place(of_pass, from, taken, order) : nullptr;
+  const OperationHandle sent = devices.send_in_place(of_pass, (self + 1) % communicator.size(), given, order);
+  if (!received) received = devices.receive_in_place(of_pass, from, taken, order);
+  if (!communicator.wait(sent) || !communicator.wait(received)) return false;
+  event.mark().await();
+  return taken == Bytes(10, static_cast<std::byte>(from + 1));
 }
 
 TEST_F(Nccl, APassOfTheRingIsOneGroupOnOneCommunicator) {
@@ -149,14 +225,15 @@ TEST_F(Nccl, APassOfTheRingIsOneGroupOnOneCommunicator) {
 TEST_F(Nccl, APassOfAnotherSizeNeverReachesTheDevice) {
   make_all(2);
   each([&](Rank rank) { EXPECT_FALSE(pass_on(*ranks[rank], 0, 10 - rank)); });
-  EXPECT_THAT(ranks[0]->failure()->failure.message + ranks[1]->failure()->failure.message, HasSubstr("the sizes are"));
+  EXPECT_THAT(ranks[0]->failure()->failure.message + ranks[1]->failure()->failure.message,
+              HasSubstr("different sizes of"));
   EXPECT_EQ(report().launches, 0);
 }
 
 TEST_F(Nccl, HalfAPassIsGivenUpToo) {
   make_all(2);
   Bytes buffer(10);
-  const auto half = ranks[0]->receive({1, Purpose::kItemParts, 0, 0}, 1, buffer);
+  const auto half = device_collectives(*ranks[0])->receive_in_place(tag(0), 1, buffer, {});
   ranks[0]->abort("enough");
   EXPECT_FALSE(ranks[0]->wait(half));
 }
@@ -182,11 +259,14 @@ TEST_F(Nccl, ThreadsHaveTheirDeviceBeforeTheyCall) {
 }
 
 TEST_F(Nccl, ACallThatIsRefusedLeavesNoGroupOpenForTheAbort) {
-  access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.refuse_broadcasts = true; });
-  make_all(1);
-  Bytes buffer(10);
-  EXPECT_FALSE(ranks[0]->wait(ranks[0]->broadcast(tag(0), 0, buffer)));
-  EXPECT_EQ(report().aborted, 1);
+  access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.refuse_sends = true; });
+  make_all(2);
+  GpuRound round(*ranks[0]);
+  const std::vector<std::uint64_t> digests(4);
+  for (const auto& rank : ranks) (void)device_collectives(*rank)->agree_on_rounds(tag(0), 1, digests);
+  EXPECT_FALSE(round.run(1));
+  EXPECT_THAT(ranks[0]->failure()->failure.message, HasSubstr("NCCL cannot send"));
+  EXPECT_GE(report().aborted, 1);
   EXPECT_EQ(report().aborts_beside_groups, 0);
 }
 
@@ -197,9 +277,11 @@ TEST_F(Nccl, ACallThatHangsIsToldOfAndNoAbortIsMadeBesideIt) {
     access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.hang_launch = false; });
   };
   access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.hang_launch = true; });
-  make_all(1);
-  Bytes buffer(10);
-  (void)gather_alone(*ranks[0], buffer);
+  make_all(2);
+  GpuRound round(*ranks[0]);
+  const std::vector<std::uint64_t> digests(4);
+  for (const auto& rank : ranks) (void)device_collectives(*rank)->agree_on_rounds(tag(0), 1, digests);
+  (void)round.start(1);
   while (report().launches == 0) std::this_thread::yield();
   ranks[0]->abort("enough");
   while (report().aborted == 0) std::this_thread::yield();

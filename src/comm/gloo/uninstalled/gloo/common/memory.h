@@ -1,5 +1,5 @@
 // Gloo's tcp/pair.h includes a header of this name, which Gloo does not install. These declarations let it compile.
-// Concerto uses neither type, and the members of a pair that it does use come before any member of these types.
+// Concerto uses neither type, but it derives from the pair, so a weak pointer must have the same layout as Gloo's.
 #pragma once
 
 #include <memory>
