@@ -101,7 +101,7 @@ class Training:
                 tolerance = ORDER_TOLERANCE if settings is SGD else WORKER_TOLERANCE
                 job = self._against_one_gpu(name, settings, nccl, tolerance)
                 transport, counts = job["replication"]["collectives"], job["final"]["device_counts"]
-                calls = sum(counts[kind] for kind in ("all_gathers", "broadcasts", "sends"))
+                calls = counts["sends"]
                 if transport != "nccl" or not calls:
                     self.step.problems.append(f"{name}: expected NCCL, found {transport} and {calls} calls of NCCL")
 

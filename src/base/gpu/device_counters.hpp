@@ -17,15 +17,13 @@ enum class DeviceCount : std::uint8_t {
   kKernelLaunches,
   kNcclGroups,      ///< The rounds of data that NCCL has been given, each as one group of sends and receives.
   kHostAgreements,  ///< The exchanges in which the hosts have compared their plans for such rounds.
-  kAllGathers,
-  kBroadcasts,
   kSends,
   kReceives,
 };
 
-inline constexpr std::array<std::string_view, 10> kDeviceCountNames = {
+inline constexpr std::array<std::string_view, 8> kDeviceCountNames = {
     "bytes_to_device", "bytes_to_host", "synchronizations", "kernel_launches", "nccl_groups",
-    "host_agreements", "all_gathers",   "broadcasts",       "sends",           "receives"};
+    "host_agreements", "sends",         "receives"};
 
 /// Returns the process-wide counters, indexed by `DeviceCount`.
 [[nodiscard]] inline std::array<std::atomic<std::uint64_t>, kDeviceCountNames.size()>& device_counts() noexcept {

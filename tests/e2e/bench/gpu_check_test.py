@@ -96,7 +96,7 @@ elif sys.argv[1] == "train":
         ON_TWO
     pathlib.Path(value("--report")).write_text(json.dumps({
         "epochs": [{"seconds": seconds / workers} for seconds in (9, 0.01, 0.02, 0.03)],
-        "final": {"loss": loss, "device_counts": {"all_gathers": calls, "broadcasts": 0, "sends": 0}},
+        "final": {"loss": loss, "device_counts": {"sends": calls}},
         "machine": {"backend": backend}, "replication": {"ranks": workers, "collectives": transport, "level": level}}))
 '''
 LAUNCHER = '''#!/bin/sh
