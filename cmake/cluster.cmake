@@ -15,10 +15,10 @@ endforeach()
 
 concerto_sources(cluster_trainers src/cluster/async/trainer src/cluster/async/epochs/sweep_measures.cpp
   src/cluster/placement/shard_placement.cpp src/cluster/recovery/holdings.cpp src/cluster/recovery/training_recovery.cpp
-  src/cluster/sync/alternating_way.cpp src/cluster/sync/collective.cpp src/cluster/sync/rotating_way.cpp
-  src/cluster/sync/sharded_plan.cpp
-  src/cluster/sync/sharded.cpp src/cluster/sync/sharded_way.cpp
-  src/cluster/sync/summing_way.cpp src/cluster/sync/exchange_buffer.cpp)
+  src/cluster/sync/interactions.cpp src/cluster/sync/mirroring_way.cpp src/cluster/sync/mirrors.cpp
+  src/cluster/sync/rotating_way.cpp src/cluster/sync/routes.cpp src/cluster/sync/sharded.cpp
+  src/cluster/sync/sharded_plan.cpp src/cluster/sync/sharded_way.cpp src/cluster/sync/transfer.cpp
+  src/cluster/sync/wide_rows.cpp src/cluster/recovery/lost_blocks.cpp)
 concerto_layer(cluster_train ${cluster_trainers} USES concerto_train concerto_node concerto_replication)
 
 set(transports audit embedded etcd gloo nccl tls)

@@ -172,12 +172,7 @@ std::unique_ptr<Buffer> CpuBackend::gram(const Buffer& table) {
 
 std::unique_ptr<Buffer> CpuBackend::load_gram(std::uint32_t rank, std::span<const float> packed) {
   if (gather_ == Gather::kBf16) return nullptr;  // The matrix must match the rounded rows.
-  auto gram = std::make_unique<GramBuffer>(rank);
-  for (std::size_t a = 0, k = 0; a < rank; ++a) {
-    for (std::size_t b = a; b < rank; ++b)
-      gram->values[a * gram->stride + b] = gram->values[b * gram->stride + a] = packed[k++];
-  }
-  return gram;
+  return std::make_unique<GramBuffer>(rank, packed);
 }
 
 /// The preconditioner stays, because it need not match the rows exactly.

@@ -69,11 +69,22 @@ std::unique_ptr<Buffer> CpuBackend::prepare_fixed(const Buffer& table, const Obj
   if (gather_ != Gather::kBf16) return Backend::prepare_fixed(table, objective);
   const FactorTable& factors = buffer_as<TableBuffer>(&table).factors;
   auto prepared = std::make_unique<GramBuffer>(objective.needs_gram() ? factors.rank() : 0);
-  prepared->rounded = {factors.data(), spare_.acquire(factors.rows() * rounded_stride(factors.stride())),
-                       multiplies_pairs()};
-  round_range(factors, {0, factors.rows()}, prepared->rounded);
+  add_rounded_copy(factors, *prepared);
   if (objective.needs_gram()) sum_gram(factors, {0, factors.rows()}, 1.0F, *prepared);
   return prepared;
+}
+
+std::unique_ptr<Buffer> CpuBackend::prepare_part(const Buffer& table, std::uint32_t rank,
+                                                 std::span<const float> packed) {
+  auto prepared = std::make_unique<GramBuffer>(rank, packed);
+  if (gather_ == Gather::kBf16) add_rounded_copy(buffer_as<TableBuffer>(&table).factors, *prepared);
+  return prepared;
+}
+
+void CpuBackend::add_rounded_copy(const FactorTable& factors, GramBuffer& prepared) {
+  prepared.rounded = {factors.data(), spare_.acquire(factors.rows() * rounded_stride(factors.stride())),
+                      multiplies_pairs()};
+  round_range(factors, {0, factors.rows()}, prepared.rounded);
 }
 
 }  // namespace concerto::cpu

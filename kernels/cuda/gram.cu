@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <bit>
 
+#include "als/systems.cuh"
 #include "base/tree_sum.hpp"
 #include "core/cuda_backend.hpp"
 #include "core/shadow.hpp"
@@ -180,6 +181,16 @@ std::unique_ptr<Buffer> CudaBackend::gram(const Buffer& buffer) {
   gram->rank = table.shape.rank;
   gram->stride = table.stride;
   gram->values = gram_of_rows(pool_, stream_, dense_, table.gathered(), table.shape.rows, kGramBatchBytes);
+  return gram;
+}
+
+std::unique_ptr<Buffer> CudaBackend::prepare_part(const Buffer& table, std::uint32_t rank,
+                                                  std::span<const float> packed) {
+  auto gram = std::make_unique<GramBuffer>();
+  gram->rank = rank;
+  gram->stride = buffer_as<TableBuffer>(&table).stride;
+  gram->values = DeviceArray<float>(pool_, gram->stride * gram->stride, "Gram matrices");
+  unpack_gram(stream_, packed.data(), rank, gram->stride, gram->values.data());
   return gram;
 }
 

@@ -35,7 +35,7 @@ void ReferenceBackend::solve_rows(const SolveStep& step) {
   const std::vector<double> inverse =
       gram != nullptr ? inverse_preconditioner(gram->values, target.rank(), step.variant) : std::vector<double>();
   for (RowIndex r = step.rows.begin; r < step.rows.end; ++r) {
-    const RowSystem system(matrix, r, fixed, gram, step.objective);
+    const RowSystem system(matrix, r, fixed, gram, step.objective, step.fixed_rows);
     const std::vector<double> previous = row_as_double(target, r);
     if (!system.has_entries()) {
       store_row(target, r, std::vector<double>(previous.size(), 0.0), 0.0);

@@ -22,13 +22,13 @@ double square(std::span<const double> x) noexcept {
 }  // namespace
 
 RowSystem::RowSystem(const CompressedRows& matrix, RowIndex row, const FactorTable& fixed, const Gram* gram,
-                     const Objective& objective)
+                     const Objective& objective, RowIndex fixed_rows)
     : fixed_(&fixed), gram_(gram), columns_(matrix.row_columns(row)), right_(fixed.rank(), 0.0) {
   CONCERTO_CHECK(gram != nullptr || !objective.is_implicit(), "implicit objectives need the Gram matrix");
   CONCERTO_CHECK(matrix.column_count == fixed.rows(), "the ratings and the fixed side differ in size");
   count_ = counted_entries(matrix, row, objective);
   base_ = objective.base_weight();
-  penalty_ = objective.penalty(static_cast<double>(count_), matrix.column_count);
+  penalty_ = objective.penalty(static_cast<double>(count_), fixed_rows > 0 ? fixed_rows : fixed.rows());
   if (objective.biases) {
     sum_.assign(fixed.rank(), 0.0);
     bias_divisor_ = static_cast<double>(count_) + objective.bias_penalty(static_cast<double>(count_));

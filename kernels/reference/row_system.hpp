@@ -19,7 +19,7 @@ class RowSystem {
  public:
   /// `gram` may be null for explicit objectives only.
   RowSystem(const CompressedRows& matrix, RowIndex row, const FactorTable& fixed, const Gram* gram,
-            const Objective& objective);
+            const Objective& objective, RowIndex fixed_rows);
 
   /// Does any entry count? If none does, the row is zero.
   [[nodiscard]] bool has_entries() const noexcept { return count_ > 0; }

@@ -17,7 +17,7 @@ void ReferenceBackend::solve_slices(const SubspaceStep& step) {
   CONCERTO_CHECK(step.slice > 0, "an empty slice");
   const std::size_t rank = target.rank();
   for (RowIndex r = step.rows.begin; r < step.rows.end; ++r) {
-    const RowSystem system(matrix, r, fixed, gram, step.objective);
+    const RowSystem system(matrix, r, fixed, gram, step.objective, step.fixed_rows);
     std::vector<double> x = row_as_double(target, r);
     if (!system.has_entries()) {
       store_row(target, r, std::vector<double>(rank, 0.0), 0.0);

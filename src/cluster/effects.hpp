@@ -1,6 +1,6 @@
 // What a node asks its driver to do, in the order in which it is to be begun. Values; no behaviour.
 //
-// Those of the compute lane are performed one after another; exchanges and passes run beside them. With one rank there
+// Those of the compute lane are performed one after another; exchanges run beside them. With one rank there
 // are none of these.
 #pragma once
 
@@ -17,21 +17,11 @@
 
 namespace concerto {
 
-/// A part of a table on its way from the rank that has worked on it to the one that does so in `stratum`.
-struct BlockPass {
-  std::uint32_t epoch = 1;
-  std::uint32_t stratum = 1;
-  std::uint32_t part = 0;
-  Rank from = 0;
-  Rank to = 0;
-  friend bool operator==(const BlockPass&, const BlockPass&) = default;
-};
-
 /// Exchange what all ranks must know of the data. The first of all.
 struct ExchangeFacts {
   std::uint64_t operation = 0;
 };
-/// Prepare a sweep: the Gram matrix of the fixed side, where there is one. Compute lane.
+/// Prepare a sweep, and list its rounds. Compute lane.
 struct BeginSweep {
   std::uint32_t epoch = 1;
   Side side = Side::kItems;
@@ -40,35 +30,14 @@ struct BeginSweep {
 struct RunStep {
   StepId step;
 };
-/// Give each rank this one's partial systems of its rows of the round, and take those of own rows from all.
-struct ExchangePartials {
-  StepId step;
-  std::uint64_t operation = 0;
-};
-/// Solve own rows of the round from all ranks' partial systems. Compute lane.
-struct SolveSystems {
-  StepId step;
-};
-/// Exchange the rows of the round among all. `operation` numbers what a rank gives to others in the run.
+/// Exchange the pieces of the round. `operation` numbers what a rank gives to others in the run.
 struct ExchangeRows {
   StepId step;
   std::uint64_t operation = 0;
 };
-/// Put the received rows of the round into the table. Compute lane.
+/// Take up the received pieces of the round. Compute lane.
 struct InstallRows {
   StepId step;
-};
-/// Send a part, which this rank has worked on, with all its state.
-struct SendBlock {
-  BlockPass pass;
-  std::uint64_t operation = 0;
-};
-struct ReceiveBlock {
-  BlockPass pass;
-};
-/// Put a received part into the table. Compute lane.
-struct InstallBlock {
-  BlockPass pass;
 };
 /// Measure this rank's share of the epoch's sums. Compute lane.
 struct MeasureEpoch {
@@ -106,9 +75,9 @@ struct FailRun {
   bool is_stopped = false;  ///< a rank was asked to stop while there was nothing to keep: nobody is to blame
   ErrorReason reason = ErrorReason::kOther;
 };
-using Effect = std::variant<ExchangeFacts, BeginSweep, RunStep, ExchangePartials, SolveSystems, ExchangeRows,
-                            InstallRows, SendBlock, ReceiveBlock, InstallBlock, MeasureEpoch, ExchangeSums, DecideEpoch,
-                            PrepareResult, ExchangeResult, MeasureResult, TakeResult, MeetAtEnd, FinishRun>;
+using Effect =
+    std::variant<ExchangeFacts, BeginSweep, RunStep, ExchangeRows, InstallRows, MeasureEpoch, ExchangeSums, DecideEpoch,
+                 PrepareResult, ExchangeResult, MeasureResult, TakeResult, MeetAtEnd, FinishRun>;
 
 /// The effects of a node, and the numbers of what it gives to others.
 struct EffectList {

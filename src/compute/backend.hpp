@@ -110,8 +110,9 @@ struct SolveStep {
   /// row's share of the loss: its entries, its squared scores over all pairs, and its penalty. Others write nothing.
   std::span<float> losses = {};
   ShortRows short_rows = {};  ///< A GPU decides from them whether to prepare `fixed`.
-  /// So many rows of `fixed` do not count in the penalties. Only a GPU accepts more than 0.
-  RowIndex cold_rows = 0;
+  /// The number of rows of Y that count in the penalties, or 0 for all rows of `fixed`. It differs if `fixed` has only
+  /// the rows that the entries name, or if it has cold rows.
+  RowIndex fixed_rows = 0;
 };
 
 /// What entries add to a row's system, packed: the upper triangle of sum_k g_k y_k y_k^T row by row, the right side
@@ -185,6 +186,7 @@ struct SubspaceStep {
   RowRange rows;
   Objective objective;
   std::uint32_t slice = 128;
+  RowIndex fixed_rows = 0;  ///< as in SolveStep
 };
 
 /// One SGD pass over all blocks of a grid, in an order that is a pure function of (seed, epoch). An entry's update,
@@ -312,6 +314,12 @@ class Backend {
   /// null.
   [[nodiscard]] virtual std::unique_ptr<Buffer> load_gram(std::uint32_t /*rank*/, std::span<const float> /*packed*/) {
     return nullptr;
+  }
+  /// Like prepare_fixed(), if `table` has only some rows of Y. `packed` is the Gram matrix of all rows as load_gram()
+  /// takes it, but in the backend's memory.
+  [[nodiscard]] virtual std::unique_ptr<Buffer> prepare_part(const Buffer& /*table*/, std::uint32_t rank,
+                                                             std::span<const float> packed) {
+    return load_gram(rank, packed);
   }
   /// Keeps `prepared`, the result of gram() or prepare_fixed(), current while some rows of `table` change. Call it with
   /// the sign -1 before the change and with +1 after it. It takes rank^2 flops for each of `rows`. If a backend returns

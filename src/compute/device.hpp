@@ -49,21 +49,23 @@ class DeviceEvent {
   [[nodiscard]] virtual void* native() const noexcept = 0;
 };
 
-/// The inputs for solving items in a job where each worker has only the interactions of its own users.
+/// The inputs for solving rows whose interactions are spread over the workers of a job. Each worker has those with its
+/// own rows of the fixed matrix.
 struct TileProblem {
-  const Buffer* ratings = nullptr;  ///< The interactions of this worker's users, ordered by item.
-  /// The items' interaction counts over all users, from `Device::load_counts`. Only valid for this worker's slices.
+  const Buffer* ratings = nullptr;  ///< This worker's interactions of the rows of `moved`.
+  /// The numbers of interactions over all workers, from `Device::load_counts`. Only valid for the rows that it owns.
   const Buffer* counts = nullptr;
-  const Buffer* users = nullptr;
-  Buffer* items = nullptr;
-  /// The upper triangle of the Gram matrix of all users. Empty if the objective needs none.
+  const Buffer* fixed = nullptr;
+  Buffer* moved = nullptr;
+  /// The upper triangle of the Gram matrix of the whole fixed matrix. Empty if the objective needs none.
   std::span<const float> gram;
+  const Buffer* prepared_gram = nullptr;  ///< On a GPU, the same from `Backend::prepare_part`.
   Objective objective;
   InnerSolver inner = InnerSolver::kCg;
   std::uint32_t cg_steps = 3;
   double cg_tolerance = 0.0;
   double momentum = 0.0;
-  const Buffer* negatives = nullptr;  ///< For the softmax loss: negatives sampled from this worker's users.
+  const Buffer* negatives = nullptr;  ///< For the softmax loss: the negatives that this worker owns.
   SoftmaxTerms terms = {};
   CgVariant variant = {};
 };
@@ -127,6 +129,13 @@ class Device {
   // learning rate state if `has_rates` is true.
   virtual void pack_rows(const Buffer& table, std::span<const RowRun> runs, bool has_rates, float* to) = 0;
   virtual void unpack_rows(const float* from, std::span<const RowRun> runs, bool has_rates, Buffer& table) = 0;
+  /// The same for the rows in a list, which is in device memory. They have no learning rate state.
+  virtual void pack_listed(const Buffer& table, std::span<const RowIndex> rows, float* to) = 0;
+  virtual void unpack_listed(const float* from, std::span<const RowIndex> rows, Buffer& table) = 0;
+  /// These two work on arrays with `width` floats in a row. The first sets row k of `to` to row `rows[k]` of `from`.
+  /// The second adds row k of `from` to row `rows[k]` of `to`, and no row may be listed twice.
+  virtual void pick_listed(const float* from, std::span<const RowIndex> rows, std::size_t width, float* to) = 0;
+  virtual void add_to_listed(const float* from, std::span<const RowIndex> rows, std::size_t width, float* to) = 0;
 
   // Quantization. Rows are stored in the 16-bit format of compute/quantized_rows.hpp, one range after another.
   /// Rounds the rows of `table` in place to the 16-bit format. After `finish`, `pinned` holds the encoded rows, and

@@ -40,7 +40,8 @@ class DeviceRidge {
   [[nodiscard]] virtual const Buffer& predict(const Buffer& table, std::span<const RowRun> runs) = 0;
   /// The device versions of `RowPriors::add_to_sums` and `RowPriors::penalty_change`. `change` is increased by the
   /// result only during `Device::finish`.
-  virtual void add_to_sums(RowRange rows, std::span<float> sums, std::size_t floats, std::size_t right) = 0;
+  virtual void add_to_sums(std::span<const RowIndex> rows, std::span<float> sums, std::size_t floats,
+                           std::size_t right) = 0;
   virtual void measure_penalty_change(const Buffer& table, std::span<const RowRun> runs, double& change) = 0;
 };
 

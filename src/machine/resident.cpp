@@ -2,6 +2,7 @@
 #include "machine/resident.hpp"
 
 #include <cmath>
+#include <ranges>
 
 #include "train/features/ridge.hpp"
 #include "train/metrics/resident_test_set.hpp"
@@ -13,23 +14,14 @@
 namespace concerto::self_check {
 namespace {
 
-/// An array of floats in GPU memory for a GPU backend, and in host memory otherwise.
-class BackendFloats {
- public:
-  BackendFloats(Backend& backend, std::vector<float> values) : host_(std::move(values)) {
-    if (Device* const device = device_of(backend)) {
-      on_device_ = device->allocate(host_.size(), "the self-check");
-      device->upload(host_, floats().data());
-    }
-  }
-  BackendFloats(Backend& backend, std::size_t zeros) : BackendFloats(backend, std::vector<float>(zeros)) {}
-
-  [[nodiscard]] std::span<float> floats() { return on_device_ ? on_device_->floats() : host_; }
-
- private:
-  std::vector<float> host_;
-  std::unique_ptr<DeviceMemory> on_device_;
-};
+BackendFloats backend_floats(Backend& backend, const std::vector<float>& values) {
+  BackendFloats floats(backend, "the self-check");
+  copy_from_host(backend, values, floats.resize(values.size()));
+  return floats;
+}
+BackendFloats backend_floats(Backend& backend, std::size_t zeros) {
+  return backend_floats(backend, std::vector<float>(zeros));
+}
 
 /// Returns a matrix in which row r has the columns that are congruent to r modulo `step`.
 CompressedMatrix striped_matrix(RowIndex rows, RowIndex columns, RowIndex step) {
@@ -54,8 +46,8 @@ void check_row_copies(Backend& backend, const FactorTable& table, Recorder& reco
   recorder.begin("packed and rounded rows");
   auto rows = upload(backend, table);
   if (device != nullptr) {  // These operations together must leave the rows unchanged.
-    BackendFloats packed(backend, floats);
-    BackendFloats doubled(backend, floats);
+    const BackendFloats packed = backend_floats(backend, floats);
+    const BackendFloats doubled = backend_floats(backend, floats);
     device->pack_rows(*rows, runs, false, packed.floats().data());
     device->add_in_order(packed.floats().data(), 0, 2, doubled.floats(), false);
     device->subtract(doubled.floats(), packed.floats().data());
@@ -131,7 +123,7 @@ void check_features(Backend& backend, const SmallSweep& sweep, Recorder& recorde
   double penalty = 0.0;
   if (Device* const device = device_of(backend)) {
     on_device = ridge.copy_to(*device, 1.0F, objective);
-    BackendFloats right_side(backend, ridge.right_side_floats());
+    const BackendFloats right_side = backend_floats(backend, ridge.right_side_floats());
     on_device->sum_right_side(*target, runs, 1.0F, right_side.floats());
     on_device->fit(right_side.floats(), kSteps);
     // With an empty range of rows, this measures only the regularization penalty of the feature map.
@@ -164,25 +156,45 @@ void check_partition_kernels(Backend& backend, const SmallSweep& sweep, bool sum
   const auto fixed = upload(backend, sweep.fixed);
   const auto ratings = backend.load_ratings(sweep.entries);
   const std::array summed{RowRange{0, std::min<RowIndex>(sweep.fixed.rows(), 40)}};
-  BackendFloats gram(backend, options.objective.needs_gram()
-                                  ? PackedGram(backend, sweep.fixed.shape(), summed).of(*fixed)
-                                  : std::vector<float>());
-  TileInputs inputs{&backend, 1, 0, sweep.fixed.rows(), [&sweep]() -> const FactorTable& { return sweep.updated; }};
+  const BackendFloats gram = backend_floats(backend, options.objective.needs_gram()
+                                                         ? PackedGram(backend, sweep.fixed.shape(), summed).of(*fixed)
+                                                         : std::vector<float>());
+  TileInputs inputs{&backend, sweep.fixed.rows(), [&sweep]() -> const FactorTable& { return sweep.updated; }};
   for (RowIndex row = 0; row < all.end; ++row) inputs.counts.push_back(sweep.entries.count(row));
-  const auto counts = device != nullptr ? device->load_counts(inputs.counts, inputs.users) : nullptr;
-  inputs.problem = {
-      ratings.get(),    counts.get(), fixed.get(), &moved.buffer(),   gram.floats(), options.objective, options.inner,
-      options.cg_steps, 0.0,          0.0,         problem.negatives, problem.terms, problem.variant};
+  const auto counts = device != nullptr ? device->load_counts(inputs.counts, inputs.fixed_rows) : nullptr;
+  const auto prepared = gram.floats().empty() ? nullptr : backend.prepare_part(*fixed, options.rank, gram.floats());
+  inputs.problem = {ratings.get(),
+                    counts.get(),
+                    fixed.get(),
+                    &moved.buffer(),
+                    gram.floats(),
+                    prepared.get(),
+                    options.objective,
+                    options.inner,
+                    options.cg_steps,
+                    0.0,
+                    0.0,
+                    problem.negatives,
+                    problem.terms,
+                    problem.variant};
   const std::unique_ptr<TileSolver> solver = make_row_solver(options)->make_tile_solver(inputs, sums_products);
+  const RowList reversed =
+      moved.list(std::ranges::to<std::vector>(std::views::iota(0U, all.end) | std::views::reverse));
   const std::uint32_t last = sums_products ? options.cg_steps : 0;
   for (std::uint32_t pass = 0; pass <= last; ++pass) {
-    BackendFloats sums(backend, all.size() * solver->sum_floats(pass));
-    BackendFloats results(backend, all.size() * solver->result_floats(pass));
+    const BackendFloats sums = backend_floats(backend, all.size() * solver->sum_floats(pass));
+    const BackendFloats results = backend_floats(backend, all.size() * solver->result_floats(pass));
+    const BackendFloats picked = backend_floats(backend, sums.floats().size());
     solver->sum(pass, all, sums.floats());
+    // The sums take the detour of a job, in which they are sent and added by lists of rows.
+    pick_listed(backend, sums.floats().data(), reversed.rows(), solver->sum_floats(pass), picked.floats().data());
+    add_in_order(backend, {}, sums.floats());
+    add_to_listed(backend, picked.floats().data(), reversed.rows(), solver->sum_floats(pass), sums.floats().data());
     solver->solve(pass, all, sums.floats(), results.floats());
     const std::span<const float> solved = solver->apply(pass, results.floats());
-    if (pass == last) moved.unpack(solved.data(), std::array{RowRun{all}});
+    if (pass == last) moved.unpack_listed(solved.data(), reversed.rows());
   }
+  moved.unpack(moved.read_listed(reversed.rows()).floats().data(), std::array{RowRun{all}});
   if (device != nullptr) device->finish();
   recorder.record(backend, moved.buffer(), moved.shape(),
                   problem.negatives != nullptr ? kRoundedWeightsTolerance : kTolerance);

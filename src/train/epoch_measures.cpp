@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cmath>
 #include <cstring>
+#include <deque>
 
 #include <fmt/format.h>
 
@@ -12,8 +13,6 @@
 #include "base/tree_sum.hpp"
 #include "data/read_ahead.hpp"
 #include "train/features/row_priors.hpp"
-#include "train/item_metrics.hpp"
-#include "train/metrics/item_penalty.hpp"
 #include "train/metrics/ranking.hpp"
 #include "train/metrics/stopwatch.hpp"
 
@@ -28,12 +27,12 @@ constexpr std::uint64_t kTakerIsBusy = 8;
 constexpr std::uint64_t kAdjourns = 16;
 constexpr std::uint64_t kIsSwept = 32;  // The worker's losses include the squared scores of its users.
 
+}  // namespace
+
 bool ranks_items(const TrainOptions& options) {
   return std::ranges::any_of(options.metrics, &Metric::is_ranking) ||
          (options.stop_metric && options.stop_metric->is_ranking());
 }
-
-}  // namespace
 
 bool is_evaluated_epoch(const TrainOptions& options, std::uint32_t epoch) {
   return epoch == options.epochs || (options.evaluate_every > 0 && epoch % options.evaluate_every == 0);
@@ -74,15 +73,17 @@ std::size_t EpochMeasures::sums_of(const TableShards& shards) const noexcept {
   return (shards.rows + size - 1) / size;
 }
 
-void EpochMeasures::measure(MeasurePlan plan, bool stop, StateWish wish, bool adjourn) {
+void EpochMeasures::measure(TrainingStrategy& strategy, MeasurePlan plan, bool stop, StateWish wish, bool adjourn) {
+  strategy_ = &strategy;
   plan_ = std::move(plan);
   loss_seconds_ = 0.0;
   layout_ = {};
   layout_.ranks = run_.sharding.ranks;
   if (plan_.has_loss) {
+    layout_.home_chunks = sums_of(*run_.home().shards);
     layout_.user_chunks = sums_of(run_.plan.users);
     layout_.item_chunks = sums_of(run_.plan.items);
-    if (run_.own_users_gram) {
+    if (run_.has_mirrors() && run_.objective.needs_gram()) {
       layout_.gram_bytes = SystemLayout{run_.options.rank, false}.gram_floats() * sizeof(float);
     }
   }
@@ -106,20 +107,17 @@ void EpochMeasures::measure(MeasurePlan plan, bool stop, StateWish wish, bool ad
   run_.swept_loss = {};
   std::size_t at = layout_.segment(run_.sharding.rank);
   put_word(sums_, at,
-           (stop ? kStops : 0) | (are_own_finite() ? 0 : kNotFinite) | (wish.is_due ? kStateIsDue : 0) |
+           (stop ? kStops : 0) | (run_.are_own_finite() ? 0 : kNotFinite) | (wish.is_due ? kStateIsDue : 0) |
                (wish.is_busy ? kTakerIsBusy : 0) | (adjourn ? kAdjourns : 0) | (is_swept_ ? kIsSwept : 0));
   at += sizeof(std::uint64_t);
   if (test) test->write(std::span(sums_).subspan(at, layout_.test_bytes));
   at += layout_.test_bytes;
   if (validation) validation->write(std::span(sums_).subspan(at, layout_.validation_bytes));
   if (plan_.has_digests) write_digests(at + layout_.validation_bytes);
-  if (layout_.gram_bytes > 0 && run_.device == nullptr && !is_swept_) {
-    const std::vector<float>& gram = run_.measured_gram = run_.own_users_gram->of(run_.users.store.buffer());
-    std::memcpy(sums_.data() + layout_.gram(run_.sharding.rank), gram.data(), layout_.gram_bytes);
-  }
 }
 
 bool EpochMeasures::can_use_swept_loss() {
+  if (run_.sharding.home != Side::kUsers) return false;
   double sum = 0.0;
   for (const RowRange rows : run_.users.own) sum += run_.swept_loss.total(rows);
   if (std::isnan(sum)) return false;
@@ -128,60 +126,64 @@ bool EpochMeasures::can_use_swept_loss() {
 }
 
 /// Only one process streams its data, and it measures all rows at once.
-double EpochMeasures::entry_loss(RowRange users) {
+double EpochMeasures::entry_loss(RowRange rows, const Buffer& columns) {
+  const TrainedTable& home = run_.home();
   double sum = 0.0;
-  const auto add = [&](RowRange rows) {
-    sum += run_.backend.entry_loss(*run_.users.ratings, rows, run_.users.store.buffer(), run_.items.store.buffer(),
-                                   run_.objective);
+  const auto add = [&](RowRange part) {
+    sum += run_.backend.entry_loss(*home.ratings, part, home.store.buffer(), columns, run_.objective);
   };
-  run_.data.is_streamed() ? stream_rows(run_.users.entries, add) : add(run_.users.numbers.local(users));
+  run_.data.is_streamed() ? stream_rows(home.entries, add) : add(home.numbers.local(rows));
   return sum;
 }
 
-std::vector<RowRange> EpochMeasures::summed_rows(const TrainedTable& table) const {
+std::vector<RowRange> EpochMeasures::summed_rows(const TrainedTable& table, std::span<const RowRange> own) const {
   const RowIndex size = rows_of_sum(*table.shards);
   std::vector<RowRange> all;
-  for (const RowRange own : table.own) {
-    for (RowIndex begin = own.begin; begin < own.end; begin += size)
-      all.push_back({begin, std::min(own.end, begin + size)});
+  for (const RowRange rows : own) {
+    for (RowIndex begin = rows.begin; begin < rows.end; begin += size)
+      all.push_back({begin, std::min(rows.end, begin + size)});
   }
   return all;
 }
 
+void EpochMeasures::put_sum(std::size_t first, const TrainedTable& table, RowRange rows, double sum) {
+  put_double(sums_, first + rows.begin / rows_of_sum(*table.shards) * sizeof(double), sum);
+}
+
 /// All terms are queued before the one wait.
 void EpochMeasures::measure_loss_on_device() {
+  struct Terms {
+    std::size_t first = 0;
+    const TrainedTable* table = nullptr;
+    std::vector<RowRange> rows;
+    std::vector<double> sums = std::vector<double>(rows.size());
+  };
   Device& device = *run_.device;
-  const TrainedTable& users = run_.users;
-  const TrainedTable& items = run_.items;
-  const std::vector<RowRange> of_users = summed_rows(users);
-  const std::vector<RowRange> of_items = summed_rows(items);
-  std::vector<double> losses(of_users.size());
-  std::vector<double> user_penalties(of_users.size());
-  std::vector<double> item_penalties(of_items.size());
-  device.measure_entry_loss(*users.ratings, users.local(of_users), users.store.buffer(), items.store.buffer(),
-                            run_.objective, losses);
-  device.measure_penalty(*users.ratings, users.local(of_users), users.store.buffer(), run_.objective, user_penalties);
-  device.measure_penalty(run_.sharding.is_partitioned ? *run_.item_counts_on_device : *items.ratings, of_items,
-                         items.store.buffer(), run_.objective, item_penalties);
-  std::vector<float> users_gram(layout_.gram_bytes / sizeof(float));
-  items_gram_.resize(users_gram.size());
-  if (layout_.gram_bytes > 0) {
-    run_.own_users_gram->measure(users.store.buffer(), users_gram);
-    run_.items_gram->measure(items.store.buffer(), items_gram_);
-  } else if (run_.objective.needs_gram()) {
-    device.measure_inner_product(*run_.backend.gram(users.store.buffer()), *run_.backend.gram(items.store.buffer()),
-                                 gram_product_);
+  std::deque<Terms> terms;
+  const TrainedTable& home = run_.home();
+  strategy_->visit_interactions(true, [&](std::span<const RowRange> rows, const Buffer& columns) {
+    Terms& losses = terms.emplace_back(layout_.losses(), &home, summed_rows(home, rows));
+    device.measure_entry_loss(*home.ratings, home.local(losses.rows), home.store.buffer(), columns, run_.objective,
+                              losses.sums);
+  });
+  std::vector<float> grams(2 * layout_.gram_bytes / sizeof(float));
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    TrainedTable& mine = run_.table(side);
+    Terms& penalties = terms.emplace_back(layout_.penalties(side), &mine, summed_rows(mine, mine.own));
+    device.measure_penalty(mine.counts != nullptr ? *mine.counts : *mine.ratings, mine.local(penalties.rows),
+                           mine.store.buffer(), run_.objective, penalties.sums);
+    const auto gram = std::span(grams).subspan(static_cast<std::size_t>(side) * grams.size() / 2, grams.size() / 2);
+    if (!gram.empty()) mine.own_gram.value().measure(mine.store.buffer(), gram);
+  }
+  if (grams.empty() && run_.objective.needs_gram()) {
+    device.measure_inner_product(*run_.backend.gram(run_.users.store.buffer()),
+                                 *run_.backend.gram(run_.items.store.buffer()), gram_product_);
   }
   device.finish();
-  const auto put = [this](std::size_t at, const TrainedTable& table, const auto& rows, const auto& sums) {
-    for (std::size_t k = 0; k < rows.size(); ++k) {
-      put_double(sums_, at + rows[k].begin / rows_of_sum(*table.shards) * sizeof(double), sums[k]);
-    }
-  };
-  put(layout_.losses(), users, of_users, losses);
-  put(layout_.user_penalties(), users, of_users, user_penalties);
-  put(layout_.item_penalties(), items, of_items, item_penalties);
-  std::ranges::copy(std::as_bytes(std::span(users_gram)), sums_.data() + layout_.gram(run_.sharding.rank));
+  for (const Terms& some : terms) {
+    for (std::size_t k = 0; k < some.rows.size(); ++k) put_sum(some.first, *some.table, some.rows[k], some.sums[k]);
+  }
+  std::ranges::copy(std::as_bytes(std::span(grams)), sums_.data() + layout_.gram(run_.sharding.rank, Side::kUsers));
   run_.advance(1);
 }
 
@@ -195,24 +197,25 @@ void EpochMeasures::measure_loss() {
     return;
   }
   if (run_.device != nullptr) return measure_loss_on_device();
-  for (const Side side : {Side::kUsers, Side::kItems}) {
-    TrainedTable& mine = run_.table(side);
-    const std::size_t penalties = side == Side::kUsers ? layout_.user_penalties() : layout_.item_penalties();
-    const RowIndex size = rows_of_sum(*mine.shards);
-    for (const RowRange rows : summed_rows(mine)) {
-      const std::size_t place = rows.begin / size * sizeof(double);
-      if (side == Side::kUsers) {
-        put_double(sums_, layout_.losses() + place, is_swept_ ? run_.swept_loss.total(rows) : entry_loss(rows));
-        if (is_swept_) continue;
-      }
-      const bool has_entries = side == Side::kUsers || !run_.sharding.is_partitioned;
-      put_double(
-          sums_, penalties + place,
-          has_entries
-              ? run_.backend.penalty(*mine.ratings, mine.numbers.local(rows), mine.store.buffer(), run_.objective)
-              : item_penalty(mine.store.factors(), rows, run_.item_counts, run_.objective, run_.plan.users.rows));
+  const TrainedTable& home = run_.home();
+  strategy_->visit_interactions(!is_swept_, [&](std::span<const RowRange> own, const Buffer& columns) {
+    for (const RowRange rows : summed_rows(home, own)) {
+      put_sum(layout_.losses(), home, rows, entry_loss(rows, columns));
       run_.advance(1);
     }
+  });
+  for (const RowRange rows : is_swept_ ? summed_rows(home, home.own) : std::vector<RowRange>())
+    put_sum(layout_.losses(), home, rows, run_.swept_loss.total(rows));
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    if (is_swept_ && side == Side::kUsers) continue;
+    TrainedTable& mine = run_.table(side);
+    for (const RowRange rows : summed_rows(mine, mine.own)) {
+      put_sum(layout_.penalties(side), mine, rows,
+              run_.backend.penalty(mine.counts != nullptr ? *mine.counts : *mine.ratings, mine.numbers.local(rows),
+                                   mine.store.buffer(), run_.objective));
+    }
+    if (layout_.gram_bytes > 0)
+      std::memcpy(sums_.data() + layout_.gram(run_.sharding.rank, side), mine.gram_of_own().data(), layout_.gram_bytes);
   }
 }
 
@@ -220,10 +223,9 @@ void EpochMeasures::add_priors_to_loss() {
   for (const Side side : {Side::kUsers, Side::kItems}) {
     RowPriors& map = run_.priors(side);
     if (run_.sharding.only_concludes) map.fit();  // Another trainer ran the epochs.
-    const std::size_t penalties = side == Side::kUsers ? layout_.user_penalties() : layout_.item_penalties();
     const TrainedTable& mine = run_.table(side);
-    for (const RowRange rows : summed_rows(mine)) {
-      const std::size_t at = penalties + rows.begin / rows_of_sum(run_.plan.of(side)) * sizeof(double);
+    for (const RowRange rows : summed_rows(mine, mine.own)) {
+      const std::size_t at = layout_.penalties(side) + rows.begin / rows_of_sum(run_.plan.of(side)) * sizeof(double);
       put_double(sums_, at, doubles_at(sums_, at, 1).front() + map.penalty_change(rows, mine.own, mine.numbers));
     }
   }
@@ -233,53 +235,32 @@ MetricSums EpochMeasures::measure_metrics(MeasuredPart& part, const std::vector<
   Scorer scorer;
   scorer.backend = &run_.backend;
   scorer.users = &run_.users.store.buffer();
-  scorer.items = &run_.items.store.buffer();
-  const HeldOut& rated = run_.sharding.is_transposed ? part.of_own_items : *part.own;
-  scorer.resident = part.resident.load(run_.backend, rated, run_.users.ratings.get());
-  if (scorer.resident == nullptr && !rated.unknown.empty()) {  // Only their biases are read.
-    scorer.host_users = &run_.users.store.with_current_biases();
-    scorer.host_items = &run_.items.store.with_current_biases();
-  }
   scorer.mean = run_.objective.mean;
   scorer.low = run_.low;
   scorer.high = run_.high;
   scorer.item_order = item_order_;
   scorer.user_numbers = run_.users.numbers;
   MetricSums sums(metrics, part.whole);
-  if (run_.sharding.is_transposed) {
-    evaluate_with_own_items(run_, part, std::move(scorer), one_in, sums);
-  } else if (are_own_finite()) {  // Otherwise the run ends here.
-    sums.measure(scorer, *part.own, run_.users.entries, one_in);
-  }
+  strategy_->measure_metrics(std::move(scorer), part, one_in, sums);
   run_.advance(1);
   return sums;
 }
 
 /// The tables of which all ranks have the same.
 std::vector<TrainedTable*> EpochMeasures::compared() const {
-  if (run_.are_users_apart) return {&run_.items};
-  return {&run_.users, &run_.items};
+  std::vector<TrainedTable*> tables;
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    if (!run_.is_apart(side)) tables.push_back(&run_.table(side));
+  }
+  return tables;
 }
 
 /// Of every block of this rank's copies, as the backend has it. GPUs use a checksum of their own, but only in place,
 /// where no worker is a CPU.
 void EpochMeasures::write_digests(std::size_t at) {
-  if (run_.is_in_place()) {
-    std::vector<std::uint64_t> digests(layout_.digests);
-    std::span<std::uint64_t> rest = digests;
-    for (const TrainedTable* mine : compared()) {
-      const std::vector<RowRange>& blocks = mine->shards->blocks;
-      run_.device->measure_digests(mine->store.buffer(), blocks, mine->store.has_rates(), rest.first(blocks.size()));
-      rest = rest.subspan(blocks.size());
-    }
-    run_.device->finish();
-    std::ranges::copy(std::as_bytes(std::span(digests)), sums_.data() + at);
-    return;
-  }
   for (TrainedTable* mine : compared()) {
-    mine->store.note_changed(mine->all_rows());
-    for (const RowRange rows : mine->shards->blocks) {
-      put_word(sums_, at, mine->store.digest(rows));
+    for (const std::uint64_t digest : mine->store.digests(mine->shards->blocks, run_.is_in_place())) {
+      put_word(sums_, at, digest);
       at += sizeof(std::uint64_t);
     }
   }
@@ -304,7 +285,7 @@ void EpochMeasures::compare_digests(std::uint32_t epoch) const {
       if (differing.empty()) continue;
       const std::string message = fmt::format(
           "copies differ: block {} of {} (rows {} to {}) is owned by rank {} but has different contents on rank {}", b,
-          side_name(run_.model_side(shards == &run_.plan.users ? Side::kUsers : Side::kItems)), shards->blocks[b].begin,
+          side_name(shards == &run_.plan.users ? Side::kUsers : Side::kItems), shards->blocks[b].begin,
           shards->blocks[b].end, run_.sharding.rank_at(owner), differing);
       throw Error(ErrorCode::kCorrupt, message, fmt::format("epoch {}", epoch)).because(ErrorReason::kReplicasDiffer);
     }
@@ -322,9 +303,8 @@ std::vector<GatherBlock> EpochMeasures::blocks() const {
     }
   };
   if (plan_.has_loss) {
-    add(run_.plan.users, layout_.losses());
-    add(run_.plan.users, layout_.user_penalties());
-    add(run_.plan.items, layout_.item_penalties());
+    add(*run_.home().shards, layout_.losses());
+    for (const Side side : {Side::kUsers, Side::kItems}) add(run_.plan.of(side), layout_.penalties(side));
   }
   for (Rank r = 0; r < run_.sharding.ranks; ++r) {
     blocks.push_back({r, layout_.segment(r), layout_.segment_bytes()});
@@ -352,23 +332,24 @@ double EpochMeasures::squared_scores() {
   if (layout_.gram_bytes == 0) {
     return backend.inner_product(*backend.gram(run_.users.store.buffer()), *backend.gram(run_.items.store.buffer()));
   }
-  const std::vector<float> items =
-      run_.device != nullptr ? items_gram_ : run_.items_gram->of(run_.items.store.buffer());
-  std::vector<float> users(items.size());
-  double sum = 0.0;
-  for (Rank r = 0; r < run_.sharding.ranks; ++r) {
-    std::memcpy(users.data(), sums_.data() + layout_.gram(r), layout_.gram_bytes);
-    sum += inner_product(users, items, run_.options.rank);
-  }
-  return sum;
+  const auto total = [this](Side side) {
+    std::vector<float> sum(layout_.gram_bytes / sizeof(float));
+    std::vector<float> part(sum.size());
+    for (Rank r = 0; r < run_.sharding.ranks; ++r) {
+      std::memcpy(part.data(), sums_.data() + layout_.gram(r, side), layout_.gram_bytes);
+      std::ranges::transform(sum, part, sum.begin(), std::plus());
+    }
+    return sum;
+  };
+  return inner_product(total(Side::kUsers), total(Side::kItems), run_.options.rank);
 }
 
 std::optional<double> EpochMeasures::loss() {
   if (!plan_.has_loss) return std::nullopt;
-  double sum = tree_sum(doubles_at(sums_, layout_.losses(), layout_.user_chunks));
+  double sum = tree_sum(doubles_at(sums_, layout_.losses(), layout_.home_chunks));
   if (run_.objective.needs_gram()) sum += run_.objective.base_weight() * squared_scores();
-  sum += tree_sum(doubles_at(sums_, layout_.user_penalties(), layout_.user_chunks));
-  sum += tree_sum(doubles_at(sums_, layout_.item_penalties(), layout_.item_chunks));
+  sum += tree_sum(doubles_at(sums_, layout_.penalties(Side::kUsers), layout_.user_chunks));
+  sum += tree_sum(doubles_at(sums_, layout_.penalties(Side::kItems), layout_.item_chunks));
   return sum;
 }
 

@@ -12,6 +12,7 @@
 #include "train/epoch_sums.hpp"
 #include "train/state.hpp"
 #include "train/training_run.hpp"
+#include "train/training_strategy.hpp"
 
 namespace concerto {
 
@@ -24,6 +25,7 @@ struct MeasurePlan {
   std::vector<Metric> validation;
 };
 
+[[nodiscard]] bool ranks_items(const TrainOptions& options);
 [[nodiscard]] bool is_evaluated_epoch(const TrainOptions& options, std::uint32_t epoch);
 /// Returns the plan for an epoch's loss and metrics, with `test_one_in` left at 1.
 [[nodiscard]] MeasurePlan plan_measures(const TrainOptions& options, bool is_evaluated, bool has_test,
@@ -38,7 +40,7 @@ class EpochMeasures {
   explicit EpochMeasures(TrainingRun& run);
 
   /// Computes this worker's share. `stop` says that this worker has been asked to stop.
-  void measure(MeasurePlan plan, bool stop, StateWish wish = {}, bool adjourn = false);
+  void measure(TrainingStrategy& strategy, MeasurePlan plan, bool stop, StateWish wish = {}, bool adjourn = false);
   [[nodiscard]] Exchange exchange() { return {sums_, blocks()}; }
 
   // The following functions are called after the exchange.
@@ -63,9 +65,9 @@ class EpochMeasures {
   void add_priors_to_loss();
   void measure_loss_on_device();
   /// Returns the rows of each partial sum that this worker contributes to the loss.
-  [[nodiscard]] std::vector<RowRange> summed_rows(const TrainedTable& table) const;
-  [[nodiscard]] double entry_loss(RowRange users);
-  [[nodiscard]] bool are_own_finite() const noexcept { return run_.users.is_finite && run_.items.is_finite; }
+  [[nodiscard]] std::vector<RowRange> summed_rows(const TrainedTable& table, std::span<const RowRange> own) const;
+  void put_sum(std::size_t first, const TrainedTable& table, RowRange rows, double sum);
+  [[nodiscard]] double entry_loss(RowRange rows, const Buffer& columns);
   [[nodiscard]] RowIndex rows_of_sum(const TableShards& shards) const noexcept;
   [[nodiscard]] std::size_t sums_of(const TableShards& shards) const noexcept;
   [[nodiscard]] double squared_scores();
@@ -78,14 +80,13 @@ class EpochMeasures {
 
   TrainingRun& run_;
   std::span<const RowIndex> item_order_;  ///< Breaks ties in rankings.
+  TrainingStrategy* strategy_ = nullptr;
   MeasurePlan plan_;
   SumsLayout layout_;
   std::vector<std::byte> sums_;
   double loss_seconds_ = 0.0;
-  bool is_swept_ = false;  ///< Whether the loss of this worker's users comes from their sweep.
-  // What a GPU has measured for squared_scores(), together with the rest of the loss.
-  std::vector<float> items_gram_;
-  double gram_product_ = 0.0;
+  bool is_swept_ = false;      ///< Whether the loss of this worker's users comes from their sweep.
+  double gram_product_ = 0.0;  ///< What a GPU has measured for squared_scores(), together with the rest of the loss.
 };
 
 }  // namespace concerto

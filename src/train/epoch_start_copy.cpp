@@ -14,9 +14,9 @@ EpochStartCopy::EpochStartCopy(TrainingRun& run) : run_(&run), copied_(run.devic
     saved.clocks = mine.clocks;
     saved.kept_clocks = mine.kept_clocks;
     saved.restore_map = run.priors(side).save_coefficients();
-    if (run.is_partitioned(side)) continue;
-    const bool are_apart = side == Side::kUsers && run.are_users_apart;
-    const std::size_t floats = mine.store.add_runs(are_apart ? mine.own : std::vector{mine.all_rows()}, 0, saved.runs);
+    if (run.has_mirrors() && side == run.sharding.home) continue;  // These rows can be solved again.
+    const std::size_t floats =
+        mine.store.add_runs(run.is_apart(side) ? mine.own : std::vector{mine.all_rows()}, 0, saved.runs);
     saved.rows = run.device->allocate(floats, "the last epoch's factors");
     mine.store.pack(saved.runs, saved.rows->floats().data());
   }
@@ -44,7 +44,7 @@ void EpochStartCopy::roll_back() {
 TableState EpochStartCopy::read(Side side) const {
   constexpr RowIndex kRowsAtATime = 1U << 15U;
   const RowStore& store = run_->table(side).store;
-  const bool is_whole = side == Side::kItems || !run_->are_users_apart;
+  const bool is_whole = !run_->is_apart(side);
   TableState state{is_whole ? run_->blank_table(side) : store.factors(), {}, {}};
   if (store.has_rates()) state.rates.resize(store.shape().rows);
   if (!is_whole) std::ranges::copy(store.rates(), state.rates.begin());

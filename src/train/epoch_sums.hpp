@@ -14,22 +14,26 @@ namespace concerto {
 
 /// Where the sums of an epoch lie in their buffer: doubles of chunks, then a segment a rank.
 struct SumsLayout {
+  std::size_t home_chunks = 0;
   std::size_t user_chunks = 0;
   std::size_t item_chunks = 0;
   std::size_t test_bytes = 0;
   std::size_t validation_bytes = 0;
   std::size_t digests = 0;
-  std::size_t gram_bytes = 0;  ///< of own users, where users are apart and the loss takes their Gram matrix
+  std::size_t gram_bytes = 0;  ///< of the own rows of each side, if the workers add up their parts of the Gram matrices
   Rank ranks = 1;
 
   [[nodiscard]] std::size_t losses() const { return 0; }
-  [[nodiscard]] std::size_t user_penalties() const { return user_chunks * sizeof(double); }
-  [[nodiscard]] std::size_t item_penalties() const { return 2 * user_chunks * sizeof(double); }
-  [[nodiscard]] std::size_t segments() const { return (2 * user_chunks + item_chunks) * sizeof(double); }
-  [[nodiscard]] std::size_t segment_bytes() const {
-    return sizeof(std::uint64_t) + test_bytes + validation_bytes + digests * sizeof(std::uint64_t) + gram_bytes;
+  [[nodiscard]] std::size_t penalties(Side side) const {
+    return (home_chunks + (side == Side::kItems ? user_chunks : 0)) * sizeof(double);
   }
-  [[nodiscard]] std::size_t gram(Rank rank) const { return segment(rank + 1) - gram_bytes; }
+  [[nodiscard]] std::size_t segments() const { return (home_chunks + user_chunks + item_chunks) * sizeof(double); }
+  [[nodiscard]] std::size_t segment_bytes() const {
+    return sizeof(std::uint64_t) + test_bytes + validation_bytes + digests * sizeof(std::uint64_t) + 2 * gram_bytes;
+  }
+  [[nodiscard]] std::size_t gram(Rank rank, Side side) const {
+    return segment(rank + 1) - (side == Side::kUsers ? 2 : 1) * gram_bytes;
+  }
   [[nodiscard]] std::size_t segment(Rank rank) const { return segments() + rank * segment_bytes(); }
   [[nodiscard]] std::size_t bytes() const { return segment(ranks); }
 };

@@ -72,20 +72,23 @@ void LostRowSolver::estimate_rates(std::span<const RowRange> rows, std::span<flo
   }
 }
 
+FactorTable copy_held_rows(const FactorTable& table, RowRange rows) {
+  FactorTable copy({rows.size(), table.rank(), table.shape().biases});
+  for (const RowRange part : rows_within(table.held(), rows)) copy.copy_rows(table, part, part.begin - rows.begin);
+  return copy;
+}
+
 RowReader make_completing_reader(Backend& backend, const Dataset& data, const TrainOptions& options, Side side,
-                                 FactorTable held, FactorTable fixed) {
+                                 const FactorTable& held, FactorTable fixed) {
   struct ReaderState {
-    FactorTable held;
     FactorTable other;  ///< The fixed matrix. It moves to `fixed` when the first missing row is requested.
     RowStore fixed{};
     std::optional<RowPriors> priors{};
     std::optional<LostRowSolver> solver{};
   };
-  const auto sources = std::make_shared<ReaderState>(ReaderState{std::move(held), std::move(fixed)});
-  return [&backend, &data, options, side, sources](RowRange rows) {
-    const FactorTable& own = sources->held;
-    FactorTable batch({rows.size(), own.rank(), own.shape().biases});
-    for (const RowRange part : rows_within(own.held(), rows)) batch.copy_rows(own, part, part.begin - rows.begin);
+  const auto sources = std::make_shared<ReaderState>(ReaderState{std::move(fixed)});
+  return [&backend, &data, &own = held, options, side, sources](RowRange rows) {
+    FactorTable batch = copy_held_rows(own, rows);
     const std::vector<RowRange> missing = rows_without(std::span(&rows, 1), own.held());
     if (missing.empty()) return batch;
     if (!sources->solver) {

@@ -44,9 +44,12 @@ class LostRowSolver {
   std::unique_ptr<RowSweep> sweep_;
 };
 
+/// Returns `rows` of a partial matrix as a table of their own. Those that it does not hold are zero.
+[[nodiscard]] FactorTable copy_held_rows(const FactorTable& table, RowRange rows);
+
 /// Returns a reader for all rows of `side`. It copies the rows that `held` has, and solves the others against `fixed`
-/// on demand. `backend` and `data` must outlive the reader.
+/// on demand. `backend`, `data` and `held` must outlive the reader.
 [[nodiscard]] RowReader make_completing_reader(Backend& backend, const Dataset& data, const TrainOptions& options,
-                                               Side side, FactorTable held, FactorTable fixed);
+                                               Side side, const FactorTable& held, FactorTable fixed);
 
 }  // namespace concerto

@@ -90,6 +90,15 @@ RowStore::RowStore(Backend& backend, FactorTable factors) : RowStore(backend, fa
   upload();
 }
 
+RowStore RowStore::zeros(Backend& backend, TableShape shape) {
+  shape.rows = std::max<RowIndex>(shape.rows, 1);
+  FactorTable table = FactorTable::for_overwrite(shape);
+  table.release({0, shape.rows});
+  RowStore store(backend, shape, false);
+  store.assign(std::move(table));
+  return store;
+}
+
 void RowStore::assign(FactorTable factors, std::span<const float> rates) {
   CONCERTO_CHECK(factors.shape() == shape_ && rates.size() <= host_rates().size(), "the state of another training");
   // If the old rates are kept, the device may still have newer values of them, so their download stays pending.
@@ -163,9 +172,10 @@ void RowStore::copy_to(FactorTable& copy) const {
   for_each_part({0, table.rows()}, [&](RowRange part) { copy.copy_rows(table, part, part.begin); });
 }
 
-std::function<FactorTable()> RowStore::copy_on_device() const {
+std::function<FactorTable()> RowStore::copy_on_device(bool is_reserved) const {
   const std::vector<RowRange>& held = host_table().held();
-  if (device_ == nullptr || !rows_without(held, numbers_.ranges()).empty() || !device_->has_room_for(buffer_->bytes()))
+  if (device_ == nullptr || !rows_without(held, numbers_.ranges()).empty() ||
+      !(is_reserved || device_->has_room_for(buffer_->bytes())))
     return {};
   return [copy = std::shared_ptr(device_->copy_table(*buffer_)), backend = backend_, shape = shape_, numbers = numbers_,
           held, is_partial = host_table().is_partial()] {
@@ -212,13 +222,19 @@ std::size_t RowStore::add_runs(std::span<const RowRange> ranges, std::size_t off
   return offset;
 }
 
+std::vector<RowRun> RowStore::local_runs(std::span<const RowRun> runs) const {
+  std::vector<RowRun> local(runs.begin(), runs.end());
+  for (RowRun& run : local) run.rows = numbers_.local(run.rows);
+  return local;
+}
+
 void RowStore::pack(std::span<const RowRun> runs, float* to) const {
-  if (device_ != nullptr) return device_->pack_rows(*buffer_, runs, has_rates(), to);
+  if (device_ != nullptr) return device_->pack_rows(*buffer_, local_runs(runs), has_rates(), to);
   for (const RowRun& run : runs) pack_rows(factors(), rates(), run.rows, to + run.offset);
 }
 
 void RowStore::unpack(const float* from, std::span<const RowRun> runs) {
-  if (device_ != nullptr) device_->unpack_rows(from, runs, has_rates(), *buffer_);
+  if (device_ != nullptr) device_->unpack_rows(from, local_runs(runs), has_rates(), *buffer_);
   for (const RowRun& run : runs) {
     if (device_ != nullptr) {
       note_changed(run.rows);
@@ -231,6 +247,44 @@ void RowStore::unpack(const float* from, std::span<const RowRun> runs) {
       upload(run.rows);
     }
   }
+}
+
+RowList RowStore::list(std::vector<RowIndex> rows) const {
+  if (device_ != nullptr)
+    std::ranges::transform(rows, rows.begin(), [this](RowIndex row) { return numbers_.local(row); });
+  return {*backend_, std::move(rows)};
+}
+
+void RowStore::pack_listed(std::span<const RowIndex> rows, float* to) const {
+  if (device_ != nullptr) return device_->pack_listed(*buffer_, rows, to);
+  const FactorTable& table = factors();
+  const std::size_t floats = packed_floats(shape_, false);
+  for_each_index(*backend_, rows.size(), [&](std::size_t k) {
+    std::copy_n(table.row(rows[k]).data(), shape_.rank, to + k * floats);
+    if (shape_.biases) to[k * floats + shape_.rank] = table.bias(rows[k]);
+  });
+}
+
+BackendFloats RowStore::read_listed(std::span<const RowIndex> rows) const {
+  BackendFloats packed(*backend_, "copies of rows");
+  if (!rows.empty()) pack_listed(rows, packed.resize(rows.size() * packed_floats(shape_, false)).data());
+  return packed;
+}
+
+void RowStore::unpack_listed(const float* from, std::span<const RowIndex> rows) {
+  if (rows.empty()) return;
+  if (device_ != nullptr) {
+    device_->unpack_listed(from, rows, *buffer_);
+    for (const RowRange held : host_table().held()) note_changed(held);
+    return;
+  }
+  FactorTable& table = factors();
+  const std::size_t floats = packed_floats(shape_, false);
+  for_each_index(*backend_, rows.size(), [&](std::size_t k) {
+    std::copy_n(from + k * floats, shape_.rank, table.row(rows[k]).data());
+    if (shape_.biases) table.biases()[rows[k]] = from[k * floats + shape_.rank];
+  });
+  for (std::size_t k = 0; k < rows.size() && !is_shared(); ++k) upload({rows[k], rows[k] + 1});
 }
 
 void RowStore::upload(RowRange rows) {
@@ -264,6 +318,18 @@ void RowStore::begin_download(RowRange rows) const {
     FactorTable window = local_view_at(part.begin);
     backend_->begin_read(*buffer_, numbers_.local(part), window, rates_of(part));
   }
+}
+
+std::vector<std::uint64_t> RowStore::digests(std::span<const RowRange> ranges, bool on_device) {
+  std::vector<std::uint64_t> all(ranges.size());
+  if (on_device) {
+    device_->measure_digests(*buffer_, ranges, has_rates(), all);
+    device_->finish();
+  } else {
+    note_changed({0, shape_.rows});
+    std::ranges::transform(ranges, all.begin(), [this](RowRange rows) { return digest(rows); });
+  }
+  return all;
 }
 
 std::uint64_t RowStore::digest(RowRange rows) const {

@@ -14,6 +14,7 @@
 #include "compute/device.hpp"
 #include "compute/host_table.hpp"
 #include "data/local_rows.hpp"
+#include "train/backend_arrays.hpp"
 
 namespace concerto {
 
@@ -60,6 +61,9 @@ class RowStore {
   /// Creates a store with `factors` both on the host and in the backend, and without learning rate accumulators.
   RowStore(Backend& backend, FactorTable factors);
 
+  /// Creates a store of zeros, which take memory on the host only where they are written. It has at least one row.
+  [[nodiscard]] static RowStore zeros(Backend& backend, TableShape shape);
+
   /// Replaces the host's matrix, which may be partial. Also replaces the rates unless `rates` is empty.
   void assign(FactorTable factors, std::span<const float> rates = {});
 
@@ -104,10 +108,14 @@ class RowStore {
   /// Appends to `runs` one `RowRun` per range, laid out one after another from `offset` in a packed buffer. Returns the
   /// offset of their end.
   std::size_t add_runs(std::span<const RowRange> ranges, std::size_t offset, std::vector<RowRun>& runs) const;
-  /// These two pack rows into, and unpack them from, a buffer in the backend's memory. The local row indices must equal
-  /// the global ones.
+  /// These two pack rows into, and unpack them from, a buffer in the backend's memory.
   void pack(std::span<const RowRun> runs, float* to) const;
   void unpack(const float* from, std::span<const RowRun> runs);
+  /// The same for single rows, without rates. `rows` must be a part of a result of `list`.
+  void pack_listed(std::span<const RowIndex> rows, float* to) const;
+  void unpack_listed(const float* from, std::span<const RowIndex> rows);
+  [[nodiscard]] BackendFloats read_listed(std::span<const RowIndex> rows) const;
+  [[nodiscard]] RowList list(std::vector<RowIndex> rows) const;
 
   /// Copies `rows` and their rates from the host to the backend. The overload without arguments copies all rows that
   /// the host holds. Transfers skip rows that have no local index.
@@ -127,11 +135,14 @@ class RowStore {
   /// Makes `copy` equal to factors().
   void copy_to(FactorTable& copy) const;
   /// Copies the factors within the GPU, and returns a function that downloads the copy. Returns an empty function if
-  /// there is no GPU, if it has no room, or if it lacks some of the host's rows.
-  [[nodiscard]] std::function<FactorTable()> copy_on_device() const;
+  /// there is no GPU, if it lacks some of the host's rows, or if it has no room and none `is_reserved`.
+  [[nodiscard]] std::function<FactorTable()> copy_on_device(bool is_reserved = false) const;
 
   /// Returns a checksum of the host's copy of `rows`, including their rates.
   [[nodiscard]] std::uint64_t digest(RowRange rows) const;
+  /// Returns a checksum of each range as the backend has it. With `on_device`, a GPU computes checksums of its own
+  /// kind.
+  [[nodiscard]] std::vector<std::uint64_t> digests(std::span<const RowRange> ranges, bool on_device);
   /// Calls `visit` for parts of `rows` in parallel, if the backend has threads and there are enough rows. Otherwise
   /// calls it once with all rows.
   void for_each_part(RowRange rows, const std::function<void(RowRange)>& visit) const;
@@ -146,6 +157,7 @@ class RowStore {
   void fetch_stale() const;
   [[nodiscard]] bool buffer_owns_rows() const noexcept { return is_shared() && local_rows_ == shape_.rows; }
   void create_buffer();
+  [[nodiscard]] std::vector<RowRun> local_runs(std::span<const RowRun> runs) const;
   /// Returns a view of the host's matrix that uses the backend's row indices around the global index `row`.
   [[nodiscard]] FactorTable local_view_at(RowIndex row) const;
   /// If the backend computes directly on the host's memory, points its buffer at the host's current rows.

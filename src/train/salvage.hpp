@@ -9,10 +9,9 @@ namespace concerto {
 
 struct Salvage {
   TrainResult result;  ///< Has metrics only if they were computed on exactly these factors.
-  /// The number of lost or outdated users that are recomputed from the items and the data. If items are partitioned,
-  /// this counts items instead.
+  /// The number of lost or outdated rows of the home side that are recomputed from the other side and the data.
   RowIndex remade_users = 0;
-  // If users are partitioned, `result.users` is partial, and the missing users have yet to be solved.
+  // A partitioned matrix of `result` is partial, and its missing rows have yet to be solved.
 };
 
 }  // namespace concerto

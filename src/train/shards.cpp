@@ -21,10 +21,11 @@ double work_of(const RowLengths& lengths, RowRange rows, const WorkModel& work) 
 /// Which share of a rank's work is done when each round ends. Nothing travels during the first round, nothing is
 /// computed while the rows of the last one travel: these are the shortest, the next to them twice and further ones four
 /// times as long.
-std::vector<double> ends_of_rounds(std::uint32_t rounds) {
+std::vector<double> ends_of_rounds(std::uint32_t rounds, bool is_even) {
   std::vector<double> ends(rounds);
   double sum = 0.0;
-  for (std::uint32_t k = 0; k < rounds; ++k) ends[k] = sum += std::exp2(std::min({k, rounds - 1 - k, 2U}));
+  for (std::uint32_t k = 0; k < rounds; ++k)
+    ends[k] = sum += std::exp2(std::min({k, rounds - 1 - k, is_even ? 0U : 2U}));
   for (double& end : ends) end /= sum;
   return ends;
 }
@@ -60,9 +61,10 @@ TableShards split_into_blocks(const RowLengths& lengths, const WorkModel& work) 
   return shards;
 }
 
-void deal_rounds(TableShards& shards, Rank ranks, std::uint32_t rounds, const std::vector<bool>& is_solved) {
+void deal_rounds(TableShards& shards, Rank ranks, std::uint32_t rounds, const std::vector<bool>& is_solved,
+                 bool is_even) {
   const auto is_due = [&](std::size_t b) { return is_solved.empty() || !is_solved[b]; };
-  const std::vector<double> ends = ends_of_rounds(rounds);
+  const std::vector<double> ends = ends_of_rounds(rounds, is_even);
   std::vector<double> total(ranks, 0.0);
   std::vector<double> before(ranks, 0.0);
   for (std::size_t b = 0; b < shards.blocks.size(); ++b) total[shards.owners[b]] += is_due(b) ? shards.work[b] : 0.0;
@@ -76,6 +78,11 @@ void deal_rounds(TableShards& shards, Rank ranks, std::uint32_t rounds, const st
     shards.rounds[b] = std::min(rounds - 1, round);
     before[owner] += shards.work[b];
   }
+}
+
+std::size_t block_of(const TableShards& shards, RowIndex row) {
+  return static_cast<std::size_t>(std::ranges::upper_bound(shards.blocks, row, {}, &RowRange::end) -
+                                  shards.blocks.begin());
 }
 
 std::vector<RowRange> owned_rows(const TableShards& shards, Rank rank) {

@@ -4,9 +4,11 @@
 // every rank computes alike.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <initializer_list>
+#include <limits>
 #include <span>
 #include <vector>
 
@@ -14,7 +16,6 @@
 #include "concerto/data/ratings.hpp"
 
 #include "data/partition.hpp"
-#include "train/collective.hpp"
 
 namespace concerto {
 
@@ -40,44 +41,61 @@ struct ShardPlan {
 
 /// The ranks that own blocks at some time, in order.
 using Lineup = std::vector<Rank>;
-/// The plan after changes of members, each of which moves only what it must. Owners are places in the last lineup.
-[[nodiscard]] ShardPlan plan_shards_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
-                                          std::span<const Lineup> lineups, std::uint32_t rounds);
-/// For each worker of a lineup, the number of consecutive blocks of users that it is given. Empty: no such order.
+/// For each worker of a lineup, its share of consecutive blocks. Empty: no such order.
 using RangeLeases = std::vector<std::uint32_t>;
-/// The same, but each of the first workers owns one range of users. Large pages then back its whole share. `leases` is
-/// empty, or has an element for each lineup.
-[[nodiscard]] ShardPlan plan_ranges_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
+
+/// How the blocks of one matrix are cut and placed.
+struct Placement {
+  RowLengths lengths;
+  WorkModel work;
+  /// Whether each of the first workers owns one range of rows, so that large pages can back its whole share.
+  bool is_in_ranges = false;
+};
+/// Returns the plan after changes of members, each of which moves only what it must. Owners are places in the last
+/// lineup. `leases` is empty, or has an element for each lineup. It applies to matrices that are in ranges.
+[[nodiscard]] ShardPlan plan_shards_after(const Placement& users, const Placement& items,
                                           std::span<const Lineup> lineups, std::uint32_t rounds,
                                           std::span<const RangeLeases> leases = {});
+
+inline constexpr EntryIndex kNoWideRows = std::numeric_limits<EntryIndex>::max();
 
 struct ShardedOptions {
   Rank rank = 0;
   Rank ranks = 1;
-  std::uint32_t rounds = 16;
-  std::uint32_t digest_every = 5;                ///< epochs between comparisons of all copies; 0: never
-  Collective collective = Collective::kFactors;  ///< of als: what choose_collective() says
+  std::uint32_t rounds = 16;       ///< of a sweep over the home side
+  std::uint32_t other_rounds = 0;  ///< of a sweep over the other side; 0: `rounds`
+  std::uint32_t digest_every = 5;  ///< epochs between comparisons of all copies; 0: never
   /// Since the run was founded; `rank` is a place in the last, which has `ranks`. Empty: ranks are their places.
   std::vector<Lineup> lineups{};
   bool is_elastic = false;  ///< members may change: what that calls for is held
   /// Epochs are trained elsewhere: there are no tables until adopt(), tie() or suspend(), and nothing that only steps
   /// need.
   bool only_concludes = false;
-  /// A worker holds only its own users at all times, so the user matrices of states and results are partial. Needs a
-  /// solver or a collective with which users stay apart.
+  /// A worker holds only its own rows and mirrors, so the matrices of states and results are partial. SGD partitions
+  /// only the home side.
   bool is_partitioned = false;
-  std::uint32_t item_tiles = 0;       ///< what item_tiles() says; 0: `rounds`
-  std::vector<RangeLeases> leases{};  ///< See plan_ranges_after.
-  /// The items are partitioned instead of the users. The trainer then works on the transposed matrix: what its plan,
-  /// steps and holdings call users are the model's items. Data, states, metrics and results keep the model's sides.
-  bool is_transposed = false;
-  bool sends_changes = false;  ///< Whether the alternating schedule sends changes of 8 bits instead of exact rows.
+  /// The owners of this side's rows hold all interactions of these rows, and measure the loss.
+  Side home = Side::kUsers;
+  /// A row of the other side is wide if it has more interactions than this. It is then solved from partial sums.
+  EntryIndex wide_above = kNoWideRows;
+  /// Whether the sums of a wide row are its whole linear system or gradient, and not products for conjugate gradient.
+  bool sums_systems = false;
+  std::uint32_t wide_tiles = 1;    ///< The number of parts in which the wide rows are solved.
+  std::uint32_t item_batches = 1;  ///< The number of parts in which partitioned items are fetched for metrics.
+  bool is_on_gpus = false;         ///< Whether all workers were found to use GPUs, which want rounds of equal size.
+  /// If this is not 0, a worker does not keep its mirrors, but fetches them anew in each of so many rounds of a sweep.
+  std::uint32_t fetch_rounds = 0;
+  std::vector<RangeLeases> leases{};  ///< See plan_shards_after.
+  bool sends_changes = false;         ///< Whether mirrors get changes of 8 bits instead of exact rows.
 
-  /// Converts a side of the trainer to that of the model, or back.
-  [[nodiscard]] Side model_side(Side side) const noexcept { return is_transposed ? other_side(side) : side; }
-  /// The side of the model that is partitioned, if any is.
-  [[nodiscard]] Side partitioned_side() const noexcept { return model_side(Side::kUsers); }
-
+  [[nodiscard]] std::uint32_t rounds_of(Side side) const noexcept {
+    if (fetch_rounds > 0) return fetch_rounds;
+    return side == home || other_rounds == 0 ? rounds : other_rounds;
+  }
+  [[nodiscard]] bool partitions(Side side, bool solves_rows) const noexcept {
+    return is_partitioned && (side == home || solves_rows);
+  }
+  [[nodiscard]] bool has_wide_rows() const noexcept { return wide_above != kNoWideRows; }
   [[nodiscard]] Rank rank_at(Rank place) const { return lineups.empty() ? place : lineups.back()[place]; }
 };
 
@@ -87,8 +105,12 @@ struct Exchange {
   std::vector<GatherBlock> blocks;
 };
 
-/// Gives each block its round anew. Those that are solved already, by block (empty: none), are in no round.
-void deal_rounds(TableShards& shards, Rank ranks, std::uint32_t rounds, const std::vector<bool>& is_solved = {});
+/// Gives each block its round anew. Those that are solved already, by block (empty: none), are in no round. With
+/// `is_even`, the first and the last rounds are as long as the others.
+void deal_rounds(TableShards& shards, Rank ranks, std::uint32_t rounds, const std::vector<bool>& is_solved = {},
+                 bool is_even = false);
+/// Returns the index of the block that has `row`.
+[[nodiscard]] std::size_t block_of(const TableShards& shards, RowIndex row);
 
 /// The rows that `rank` owns, in order, neighbouring blocks joined; and those of them that it solves in `round`.
 [[nodiscard]] std::vector<RowRange> owned_rows(const TableShards& shards, Rank rank);

@@ -44,21 +44,13 @@ void append_arrays(Side side, FactorTable& factors, std::span<float> rates, Fact
   if (best.rows() > 0) append_table("best." + whose, best);
 }
 
-TrainingState::TrainingState(TrainingCourse its_course, const Dataset& data, const TrainOptions& options)
-    : TrainingState(std::move(its_course), data, options, false) {}
-
 TrainingState::TrainingState(TrainingCourse its_course, const Dataset& data, const TrainOptions& options,
-                             bool is_partitioned)
-    : TrainingState(std::move(its_course), data, options, is_partitioned, Side::kUsers) {}
-
-TrainingState::TrainingState(TrainingCourse its_course, const Dataset& data, const TrainOptions& options,
-                             bool is_partitioned, Side partitioned)
+                             std::array<bool, 2> is_partial)
     : course(std::move(its_course)) {
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const TableShape shape{data.lengths(side).rows, options.rank, options.objective.biases};
-    const auto make = [&] {
-      return is_partitioned && side == partitioned ? FactorTable::partial(shape) : FactorTable(shape);
-    };
+    const bool is_partitioned = is_partial.at(static_cast<std::size_t>(side));
+    const auto make = [&] { return is_partitioned ? FactorTable::partial(shape) : FactorTable(shape); };
     of(side).factors = make();
     if (options.traits().has_row_rates) of(side).rates.resize(shape.rows, is_partitioned ? 1.0F : 0.0F);
     if (course.best_epoch != course.epoch) of(side).best = make();

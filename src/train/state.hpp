@@ -3,6 +3,7 @@
 // is independent of any file format.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -60,12 +61,9 @@ struct TableState {
 
 struct TrainingState {
   /// Allocates zeroed arrays of the right shapes for this data and these options. Fill them through `arrays`.
-  TrainingState(TrainingCourse its_course, const Dataset& data, const TrainOptions& options);
-  /// If `is_partitioned` is true, the matrices of the partitioned side are partial, and hold no rows yet. That side is
-  /// the users unless `partitioned` is given.
-  TrainingState(TrainingCourse its_course, const Dataset& data, const TrainOptions& options, bool is_partitioned);
-  TrainingState(TrainingCourse its_course, const Dataset& data, const TrainOptions& options, bool is_partitioned,
-                Side partitioned);
+  /// The matrices of a side that `is_partial` hold no rows yet.
+  TrainingState(TrainingCourse its_course, const Dataset& data, const TrainOptions& options,
+                std::array<bool, 2> is_partial = {});
   [[nodiscard]] std::vector<StateArray> arrays();
   [[nodiscard]] TableState& of(Side side) noexcept { return side == Side::kUsers ? users : items; }
 
@@ -74,16 +72,15 @@ struct TrainingState {
   TableState items;
 };
 
-/// Returns the newest checkpoint if one can be read, with all items but only the given users. If items are partitioned,
-/// the two sides swap roles.
-using ReadState = std::function<std::optional<TrainingState>(std::span<const RowRange> users)>;
+/// Returns the newest checkpoint if one can be read, with only the given rows of one side.
+using ReadState = std::function<std::optional<TrainingState>(Side side, std::span<const RowRange> rows)>;
 
 /// A view of the state of a running training, with the arrays in the order of `TrainingState::arrays`. It is valid only
 /// during the call that receives it, so the receiver must copy what it needs.
 struct StateView {
   const TrainingCourse& course;
   std::vector<StateArray> arrays;
-  bool are_users_apart = false;  ///< If true, only the user rows that this worker owns are valid.
+  std::array<bool, 2> is_apart{};  ///< By side: whether only the rows that this worker owns are valid.
 };
 
 /// One worker's vote on taking a checkpoint. All workers pass their state to `StateTaker::take` if any worker sets

@@ -31,8 +31,7 @@ class LocalStrategy : public TrainingStrategy {
   void end_epoch() override;
 
  protected:
-  explicit LocalStrategy(TrainingRun& run) : run_(run) {}
-  TrainingRun& run_;
+  using TrainingStrategy::TrainingStrategy;
 };
 
 /// Returns the number of steps for a sweep. Each step costs a synchronization of the threads, but a stop request must

@@ -44,23 +44,23 @@ double seconds_between(Clock::time_point begin, Clock::time_point end) {
 Training::Training(TrainingRun& run, TrainingStrategy& way)
     : run_(run), strategy_(&way), measures_(run), stop_metrics_(stop_metrics(run.options)) {}
 
-/// The buffer holds doubles. It starts with the sum of the values in each chunk of users, from which explicit
+/// The buffer holds doubles. It starts with the sum of the values in each chunk of the home side, from which explicit
 /// objectives get their mean. Each worker's minimum and maximum value follow.
 Exchange Training::prepare_data_stats() {
-  const TableShards& users = run_.plan.users;
-  const CompressedRows& entries = run_.users.entries;
-  const std::size_t chunks = chunk_count(users.rows);
+  const TableShards& home = *run_.home().shards;
+  const CompressedRows& entries = run_.home().entries;
+  const std::size_t chunks = chunk_count(home.rows);
   facts_.assign((chunks + 2 * std::size_t{run_.sharding.ranks}) * sizeof(double), std::byte{0});
   Exchange exchange{facts_, {}};
-  for (std::size_t b = 0; b < users.blocks.size(); ++b) {
-    const RowRange rows = users.blocks[b];
-    const RowIndex size = chunk_rows(users.rows);
+  for (std::size_t b = 0; b < home.blocks.size(); ++b) {
+    const RowRange rows = home.blocks[b];
+    const RowIndex size = chunk_rows(home.rows);
     const std::size_t first = rows.begin / size;
     const std::size_t count = (rows.size() + size - 1) / size;
-    exchange.blocks.push_back({users.owners[b], first * sizeof(double), count * sizeof(double)});
-    if (users.owners[b] != run_.sharding.rank || run_.objective.is_implicit()) continue;
+    exchange.blocks.push_back({home.owners[b], first * sizeof(double), count * sizeof(double)});
+    if (home.owners[b] != run_.sharding.rank || run_.objective.is_implicit()) continue;
     for (std::size_t c = first; c < first + count; ++c) {
-      const RowRange chunk = run_.users.numbers.local(chunk_range(users.rows, static_cast<RowIndex>(c)));
+      const RowRange chunk = run_.home().numbers.local(chunk_range(home.rows, static_cast<RowIndex>(c)));
       put_double(facts_, c * sizeof(double), value_sum(entries, chunk));
     }
   }
@@ -75,7 +75,7 @@ Exchange Training::prepare_data_stats() {
 }
 
 void Training::apply_data_stats() {
-  const std::size_t chunks = chunk_count(run_.plan.users.rows);
+  const std::size_t chunks = chunk_count(run_.home().shards->rows);
   double mean = run_.objective.mean;
   if (!run_.objective.is_implicit() && run_.data.entries() > 0) {
     const double sum = run_.options.center ? tree_sum(doubles_at(facts_, 0, chunks)) : 0.0;
@@ -110,7 +110,7 @@ ValueRange Training::exchanged_value_range(std::size_t chunks) const {
 
 void Training::begin_sweep(std::uint32_t epoch, Side side) {
   run_.epoch = epoch;
-  if (side == (run_.options.traits().solves_rows ? run_.model_side(Side::kItems) : Side::kItems)) {
+  if (side == Side::kItems) {
     epoch_begin_ = Clock::now();
     if (run_.device != nullptr && (is_distributed() || is_state_deferred_)) start_.emplace(run_);
     is_epoch_complete_ = false;
@@ -118,9 +118,10 @@ void Training::begin_sweep(std::uint32_t epoch, Side side) {
     have_steps_ended_ = false;
     run_.momentum = epoch < run_.options.epochs && !course_.loss_rose ? run_.options.momentum : 0.0;
   }
-  if (run_.options.accelerate) run_.momentum = run_.solver()->scheduled_momentum(epoch, run_.model_side(side));
-  const bool changes_users = side == Side::kUsers || !run_.options.traits().solves_rows;
-  if (changes_users && !has_kept_copy(Side::kUsers)) std::ranges::fill(run_.users.kept_clocks, kNoClock);
+  if (run_.options.accelerate) run_.momentum = run_.solver()->scheduled_momentum(epoch, side);
+  const Side changed = run_.options.traits().solves_rows ? side : run_.sharding.home;
+  if ((changed == run_.sharding.home || run_.has_mirrors()) && !has_kept_copy(changed))
+    std::ranges::fill(run_.table(changed).kept_clocks, kNoClock);
   strategy_->begin_sweep(side);
 }
 
@@ -156,7 +157,8 @@ void Training::measure(std::uint32_t epoch, bool stop, bool adjourn) {
   record_.seconds = seconds_between(epoch_begin_, measure_begin_);
   MeasurePlan plan = epoch_measure_plan(epoch);
   record_.ranked_one_in = plan.test_one_in;
-  measures_.measure(std::move(plan), stop, taker_ != nullptr ? taker_->wish(epoch) : StateWish{}, adjourn);
+  if (plan.has_digests) strategy_->compare_mirrors(epoch);
+  measures_.measure(*strategy_, std::move(plan), stop, taker_ != nullptr ? taker_->wish(epoch) : StateWish{}, adjourn);
 }
 
 bool Training::conclude_epoch(std::uint32_t epoch) {
@@ -229,9 +231,9 @@ void Training::publish_state() {
 }
 
 bool Training::can_defer_checkpoint() const {
-  // Deferring is not possible if each worker has the current factors of only its own users, because these are gathered
+  // Deferring is not possible if each worker has the current factors of only its own rows, because these are gathered
   // right after `conclude_epoch`. It is not needed with early stopping, which has already copied the matrices.
-  if (run_.device == nullptr || taker_ == nullptr || run_.are_users_apart || stops_early()) return false;
+  if (run_.device == nullptr || taker_ == nullptr || run_.is_apart(run_.sharding.home) || stops_early()) return false;
   return next_epoch() <= max_epochs_ && !is_pause_requested() && (is_distributed() || EpochStartCopy::fits(run_));
 }
 
@@ -247,12 +249,11 @@ void Training::publish_tables(std::array<TableView, 2> tables) {
   course_.best_epoch = kept_.epoch;
   course_.best_score = kept_.score;
   course_.is_unsettled = needs_final_user_sweep();
-  StateView view{course_, {}, run_.are_users_apart};
+  StateView view{course_, {}, {run_.is_apart(Side::kUsers), run_.is_apart(Side::kItems)}};
   FactorTable none;
-  for (const Side of_model : {Side::kUsers, Side::kItems}) {
-    const Side side = run_.model_side(of_model);
+  for (const Side side : {Side::kUsers, Side::kItems}) {
     const TableView& table = tables[static_cast<std::size_t>(side)];
-    append_arrays(of_model, *table.factors, table.rates, kept_.epoch == course_.epoch ? none : kept_.factors(side),
+    append_arrays(side, *table.factors, table.rates, kept_.epoch == course_.epoch ? none : kept_.factors(side),
                   view.arrays);
   }
   taker_->take(view);
@@ -265,7 +266,6 @@ void Training::set_checkpointing(Continuity continuity) {
 
 /// Resumes from `state`. If its best epoch becomes the result, the metrics of that epoch are recomputed.
 void Training::resume(TrainingState state) {
-  if (run_.sharding.is_transposed) std::swap(state.users, state.items);
   for (const Side side : {Side::kUsers, Side::kItems}) {
     TrainedTable& mine = run_.table(side);
     mine.store.assign(std::move(state.of(side).factors), state.of(side).rates);
@@ -318,6 +318,9 @@ void Training::keep_as_best(std::uint32_t epoch, double score, std::optional<Met
   // overwrites the host's matrices. A GPU uses `EpochStartCopy` instead.
   const bool goes_on = epoch < run_.options.epochs && phase_ != Phase::kUnmeasured;
   if (stops_early() || (is_distributed() && goes_on && run_.device == nullptr)) copy_kept_factors();
+  run_.kept_mirrors = {};  // Its memory is freed first.
+  run_.kept_mirrors = strategy_->copy_mirrors(stops_early() || run_.device != nullptr);
+  run_.kept_mirrors.epoch = epoch;
 }
 
 void Training::copy_kept_factors() {
@@ -356,6 +359,7 @@ MeasurePlan Training::result_measure_plan() const {
 void Training::restore_kept_factors() {
   for (const Side side : {Side::kUsers, Side::kItems}) {
     if (has_kept_copy(side)) run_.table(side).store.assign(std::move(kept_.factors(side)));
+    run_.table(side).known_gram.clear();
     kept_.factors(side) = {};
   }
   kept_.is_copied = false;
@@ -382,6 +386,7 @@ bool Training::restore_best_epoch(const std::function<void()>& before_solving) {
   if (needs_backend && !has_backend_kept_) {
     run_.users.store.upload();
     run_.items.store.upload();
+    strategy_->forget_mirrors();
   }
   run_.epoch = run_.options.epochs;
   if (is_unsettled) strategy_->solve_final_users();
@@ -389,7 +394,7 @@ bool Training::restore_best_epoch(const std::function<void()>& before_solving) {
 }
 
 void Training::evaluate_result() {
-  measures_.measure(result_measure_plan(), false);
+  measures_.measure(*strategy_, result_measure_plan(), false);
 }
 
 void Training::require_no_collapse() const {
@@ -433,7 +438,6 @@ TrainResult Training::finish() {
   result.final_validation = std::move(kept_.validation);
   result.users = std::move(run_.users.store.factors());
   result.items = std::move(run_.items.store.factors());
-  if (run_.sharding.is_transposed) std::swap(result.users, result.items);
   return result;
 }
 

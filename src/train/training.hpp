@@ -125,11 +125,12 @@ class Training {
   /// Copies one side's blocks of the kept epoch (see `KeptEpoch`) into the run's store of block versions, `Holdings`.
   void save_best_blocks(Side side);
   void suspend();
-  void recompute_users(std::span<const EpochBlock> users);
+  /// Solves lost blocks of the home side, if every worker has all of the other side.
+  void recompute_home_blocks(std::span<const EpochBlock> blocks);
   void restore(const RecoveryPlan& plan, Rank place, Progress progress);
-  /// Makes the user matrix hold only the blocks that this worker has of the kept epoch (see `KeptEpoch`). Call this
-  /// before `finish` if users are partitioned.
-  void collect_kept_users();
+  /// Makes the partitioned matrices hold only the blocks that this worker has of the kept epoch (see `KeptEpoch`). Call
+  /// this before `finish`.
+  void collect_kept_rows();
   void set_strategy(TrainingStrategy& way) noexcept { strategy_ = &way; }
 
  private:
@@ -184,8 +185,8 @@ class Training {
   [[nodiscard]] bool has_converged() const noexcept {
     return course_.epoch == run_.options.epochs && course_.epoch < max_epochs_;
   }
-  /// Returns true if this side's factors may be copied into `kept_`. Partitioned users are copied only for early
-  /// stopping. They need no copy for recovery, because lost users can be solved again or restored from replicas.
+  /// Returns true if this side's factors may be copied into `kept_`. Partitioned rows are copied only for early
+  /// stopping. They need no copy for recovery, because lost rows can be solved again or restored from replicas.
   [[nodiscard]] bool can_copy_kept(Side side) const { return !run_.is_partitioned(side) || stops_early(); }
   [[nodiscard]] bool has_kept_copy(Side side) const { return kept_.is_copied && can_copy_kept(side); }
   [[nodiscard]] bool is_distributed() const { return run_.sharding.ranks > 1 || run_.sharding.is_elastic; }
@@ -204,7 +205,9 @@ class Training {
   /// Completes the host's matrix with the missing blocks of the kept epoch (see `KeptEpoch`), which it moves out of the
   /// run's `Holdings`.
   void load_best_blocks(Side side);
-  /// Solves the users of `owner` once more, without momentum.
+  void salvage_own_rows();
+  [[nodiscard]] RowIndex salvage_with_whole_side();
+  /// Solves the home rows of `owner` once more, without momentum.
   void solve_final_users(Rank owner);
 
   void require_no_collapse() const;

@@ -25,8 +25,8 @@ TrainingRun::TrainingRun(Backend& its_backend, const Dataset& its_data, const Sh
   check_options(options);
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const auto rows = [this, side]() -> const FactorTable& { return table(side).store.factors(); };
-    table(side).priors = std::make_shared<RowPriors>(data, model_side(side), options, rows, std::span<const RowRange>(),
-                                                     [this] { advance(1); });
+    table(side).priors =
+        std::make_shared<RowPriors>(data, side, options, rows, std::span<const RowRange>(), [this] { advance(1); });
     priors(side).use_backend(backend, [&store = table(side).store] {
       return RowPriors::BackendRows{store.buffer(), store.local_indices()};
     });
@@ -58,19 +58,19 @@ void TrainingRun::create_tables(const std::optional<WarmStart>& warm_start,
   starts_warm = warm_start.has_value();
   for (const Side side : {Side::kUsers, Side::kItems}) {
     TrainedTable& mine = table(side);
-    // The matrix `items` is always initialized on the host, because the CPUs and GPUs of a job must start with
-    // bit-identical copies of it.
-    if (device != nullptr && side == Side::kUsers && !starts_warm && can_start_on_device(options)) {
+    // A matrix that every worker reads in the first step is initialized on the host, because the CPUs and GPUs of a job
+    // must start with bit-identical copies of it.
+    if (device != nullptr && (side == sharding.home || has_mirrors()) && !starts_warm && can_start_on_device(options)) {
       create_store(side, RowStore::HostCopyMode::kSeparate);
       mine.store.assign(is_partitioned(side) ? FactorTable::partial(shape(side)) : FactorTable(shape(side)));
       for (const RowRange rows : mine.own) mine.store.factors().hold(rows);
-      start_on_device(backend, options, model_side(side), lengths(side), mine.store);
+      start_on_device(backend, options, side, lengths(side), mine.store);
     } else {
       // Generate the values on another thread while the backend allocates its memory. If no thread can be started, they
       // are generated afterwards.
       auto values = std::async(std::launch::async | std::launch::deferred, [&] {
         const WorkingThread working;
-        return start_values(options, model_side(side), lengths(side), warm_start,
+        return start_values(options, side, lengths(side), warm_start,
                             is_partitioned(side) ? std::optional(mine.own) : std::nullopt);
       });
       create_store(side, host[static_cast<std::size_t>(side)]);
@@ -97,39 +97,25 @@ TrainOptions TrainingRun::settled_options() const {
   return settled;
 }
 
-void TrainingRun::fit_priors(Side side) {
-  if (epoch <= 1 && !starts_warm && !options.is_warm) return;  // The rows are still random.
-  RowPriors& mine = priors(side);
-  if (side == Side::kUsers && are_users_apart) return mine.fit_distributed(users.own, sharding.ranks, epoch);
-  mine.fit(epoch);
-}
-
 std::unique_ptr<RowSweep> TrainingRun::begin_sweep(Side side) {
-  fit_priors(side);
+  if (fits_priors()) priors(side).fit(epoch);
   const Side fixed = other_side(side);
-  return solver()->begin_sweep(
-      backend, whole_fixed_side(data, model_side(fixed), table(fixed).store.buffer(), &table(fixed).ahead), epoch);
+  return solver()->begin_sweep(backend, whole_fixed_side(data, fixed, table(fixed).store.buffer(), &table(fixed).ahead),
+                               epoch);
 }
 
-void TrainingRun::forget_start(Side side, std::span<const RowRange> ranges) {
-  if (model_side(side) != Side::kUsers || epoch != 1 || starts_warm || options.is_warm || !solver()->starts_positive())
-    return;
-  TrainedTable& mine = table(side);
-  for (const RowRange rows : ranges) {
-    mine.store.reset_to_near_zero(rows);
-    // A solver for partitioned items (`TileSolver`) may start from the host's rows, so these must be updated too.
-    if (sharding.is_transposed) mine.store.note_changed(rows);
-  }
+bool TrainingRun::forgets_start(Side side) const {
+  return side == Side::kUsers && !fits_priors() && solver()->starts_positive();
 }
 
 void TrainingRun::solve(RowSweep& sweep, Side side, std::span<const RowRange> ranges, double step_momentum) {
-  const TrainedTable& mine = table(side);
-  forget_start(side, ranges);
+  TrainedTable& mine = table(side);
+  if (forgets_start(side)) std::ranges::for_each(ranges, [&](RowRange rows) { mine.store.reset_to_near_zero(rows); });
   MovedSide moved{&mine.store.buffer(), mine.ratings.get(), mine.entries, nullptr, step_momentum, true};
   priors(side).attach_to(moved, mine.own, mine.numbers);
   // Only preconditioned user sweeps on the CPU record the rows' losses while solving. The last epoch's loss is always
   // measured directly on the model.
-  if (side == Side::kItems || sharding.is_transposed || device != nullptr || !options.preconditions ||
+  if (side == Side::kItems || side != sharding.home || device != nullptr || !options.preconditions ||
       epoch >= options.epochs)
     return sweep.solve(moved, mine.local(ranges));
   for (const RowRange& rows : ranges) {
@@ -146,13 +132,13 @@ void TrainingRun::pace(double work) {
 }
 
 void TrainingRun::end_on_device() {
-  bool are_users_finite = true;
-  bool are_items_finite = true;
-  device->measure_finiteness(users.store.buffer(), users.local(users.own), are_users_finite);
-  device->measure_finiteness(items.store.buffer(), std::vector{items.all_rows()}, are_items_finite);
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    TrainedTable& mine = table(side);
+    const bool checks_own = side == sharding.home || has_mirrors();
+    device->measure_finiteness(mine.store.buffer(), checks_own ? mine.local(mine.own) : std::vector{mine.all_rows()},
+                               mine.is_finite);
+  }
   wait_for_device();
-  users.is_finite = users.is_finite && are_users_finite;
-  items.is_finite = items.is_finite && are_items_finite;
 }
 
 void TrainingRun::wait_for_device() {

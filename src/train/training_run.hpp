@@ -13,7 +13,6 @@
 #include <span>
 #include <vector>
 
-#include "base/team.hpp"
 #include "compute/backend.hpp"
 #include "data/dataset.hpp"
 #include "train/metrics/resident_test_set.hpp"
@@ -46,6 +45,12 @@ struct TrainedTable {
   std::vector<std::uint32_t> kept_clocks;  ///< the same of the kept table; empty: there is none
   std::shared_ptr<RowPriors> priors;
   std::any ahead;  ///< See FixedSide::epoch_cache.
+  /// If the matrix is partitioned, `ratings` may lack interactions and does not tell the size of the other matrix. The
+  /// penalties then come from this buffer, which has only the number of interactions of each own row.
+  std::unique_ptr<Buffer> counts;
+  std::vector<EntryIndex> count_offsets;  ///< The running sum of these numbers.
+  std::optional<PackedGram> own_gram;     ///< Sums the own rows, if workers add up their parts of the Gram matrix.
+  std::vector<float> known_gram;          ///< On a CPU, its last result, until the rows change.
 
   /// Sets the clocks of the blocks within `rows`. A block that is not held has none.
   void stamp(RowRange rows, std::uint32_t clock);
@@ -56,6 +61,15 @@ struct TrainedTable {
   void read_solved(RowRange rows) {
     if (!store.download_and_check_finite(rows)) is_finite = false;
   }
+  /// Returns the number in `counts` of an own row.
+  [[nodiscard]] EntryIndex count(RowIndex row) const {
+    return count_offsets[numbers.local(row) + 1] - count_offsets[numbers.local(row)];
+  }
+  /// On a CPU, returns the Gram matrix of the own rows.
+  [[nodiscard]] const std::vector<float>& gram_of_own() {
+    if (known_gram.empty()) known_gram = own_gram.value().of(store.buffer());
+    return known_gram;
+  }
   /// Ranges of global rows under the backend's numbers.
   [[nodiscard]] std::vector<RowRange> local(std::span<const RowRange> ranges) const;
 };
@@ -65,11 +79,15 @@ struct MeasuredPart {
   HeldOutFacts whole;
   const HeldOut* own = nullptr;  ///< none: there is no such part
   HeldOut taken;                 ///< what `own` shows, where ranks share the part
-  // Only if the items are partitioned (item_metrics.hpp):
-  HeldOut of_own_items{};   ///< transposed, for rating metrics
-  CompressedMatrix seen{};  ///< the entries of `own` that are also in the training set
+  ResidentTestSet resident{};    ///< It must be reset when the entries change.
+};
 
-  ResidentTestSet resident{};  ///< It must be reset when the entries change.
+/// Copies of scattered rows of a matrix, from which a recovery restores the rows of a lost worker.
+struct MirrorCopy {
+  std::uint32_t epoch = 0;
+  std::shared_ptr<const std::vector<RowIndex>> rows;  ///< Null if there is no copy.
+  /// Returns a table that begins with these rows. A GPU downloads it only then.
+  std::function<std::shared_ptr<const FactorTable>()> read;
 };
 
 struct TrainingRun {
@@ -97,18 +115,27 @@ struct TrainingRun {
     return {plan.of(side).rows, options.rank, objective.biases};
   }
   [[nodiscard]] bool is_partitioned(Side side) const noexcept {
-    return sharding.is_partitioned && side == Side::kUsers;
+    return sharding.partitions(side, options.traits().solves_rows);
   }
-  [[nodiscard]] Side model_side(Side side) const noexcept { return sharding.model_side(side); }
-  [[nodiscard]] RowLengths lengths(Side side) const noexcept { return data.lengths(model_side(side)); }
-  /// Must be called before these rows are solved in a training epoch.
-  void forget_start(Side side, std::span<const RowRange> ranges);
+  /// Returns whether both matrices are partitioned, so that solving needs mirrors.
+  [[nodiscard]] bool has_mirrors() const noexcept { return is_partitioned(other_side(sharding.home)); }
+  /// Returns whether the rows of `side` are current only on their owners.
+  [[nodiscard]] bool is_apart(Side side) const noexcept {
+    return is_partitioned(side) || (side == sharding.home && is_home_apart);
+  }
+  [[nodiscard]] bool is_wide(Side side, RowIndex row) const noexcept {
+    return side != sharding.home && sharding.has_wide_rows() && lengths(side).count(row) > sharding.wide_above;
+  }
+  [[nodiscard]] bool are_own_finite() const noexcept { return users.is_finite && items.is_finite; }
+  [[nodiscard]] RowLengths lengths(Side side) const noexcept { return data.lengths(side); }
+  /// Returns whether the initial rows of `side` must be cleared before they are solved in the present epoch.
+  [[nodiscard]] bool forgets_start(Side side) const;
   /// The options with the mean of the values.
   [[nodiscard]] TrainOptions settled_options() const;
   [[nodiscard]] std::unique_ptr<RowSolver> solver() const { return make_row_solver(settled_options()); }
   [[nodiscard]] RowPriors& priors(Side side) { return *table(side).priors; }
-  /// Refits the priors of a side to its present rows.
-  void fit_priors(Side side);
+  /// Returns whether the priors are refitted in the present epoch. Before, the rows are still random.
+  [[nodiscard]] bool fits_priors() const noexcept { return epoch > 1 || starts_warm || options.is_warm; }
   /// Prepares a sweep over `side` in the present epoch. All rows of the other side must be current.
   [[nodiscard]] std::unique_ptr<RowSweep> begin_sweep(Side side);
   /// Solves own rows of the sweep's side. A GPU only queues the work.
@@ -116,6 +143,7 @@ struct TrainingRun {
 
   TrainedTable& table(Side side) noexcept { return side == Side::kUsers ? users : items; }
   TrainedTable& other(Side side) noexcept { return table(side == Side::kUsers ? Side::kItems : Side::kUsers); }
+  TrainedTable& home() noexcept { return table(sharding.home); }
   /// Work was done, for those who watch whether this rank is stalled.
   void advance(std::uint64_t by) noexcept { progress.fetch_add(by, std::memory_order_relaxed); }
 
@@ -136,7 +164,6 @@ struct TrainingRun {
   Backend& backend;
   Device* const device;  ///< the backend, if it is a GPU
   std::function<bool()> has_link_failed;
-  data::Team team;  ///< of the workers, while they train; measuring needs it if the items are partitioned
   double queued_work = 0.0;
   const Dataset& data;
   TrainOptions options;
@@ -154,16 +181,11 @@ struct TrainingRun {
   std::uint32_t epoch = 0;  ///< that is being trained; the last one while users are settled
   double momentum = 0.0;    ///< of the present epoch
   bool starts_warm = false;
-  bool are_users_apart = false;  ///< users' rows are current on their owners only
-  /// Where users are apart and the objective is implicit: the Gram matrices of own users, and of all items.
-  std::optional<PackedGram> own_users_gram;
-  std::optional<PackedGram> items_gram;
-  std::vector<float> measured_gram;     ///< of own users, from the last loss until the next sweep takes it
+  bool is_home_apart = false;           ///< Whether the rows of the home side are current only on their owners.
   SweptLoss swept_loss;                 ///< of own users, from their sweep until the epoch is measured
   std::optional<double> loss_of_zeros;  ///< of own users if their factors were zero, once it is needed
-  /// Where users are partitioned: penalty_entry_count() of own items, whose entries are not kept.
-  std::vector<EntryIndex> item_counts;
-  std::unique_ptr<Buffer> item_counts_on_device;
+  MirrorCopy kept_mirrors;              ///< From the end of the kept epoch, or of an earlier one.
+  MirrorCopy last_mirrors;              ///< As training left them, from a suspension until new ones are filled.
   std::atomic<std::uint64_t> progress{0};
 };
 

@@ -49,7 +49,8 @@ bool CpuBackend::takes_prior(const SolveStep& step) const noexcept {
 }
 
 void CpuBackend::solve_rows(const SolveStep& step) {
-  RowStep view = make_row_step(step.ratings, step.fixed, step.gram, step.target, step.rows, step.objective);
+  RowStep view =
+      make_row_step(step.ratings, step.fixed, step.gram, step.target, step.rows, step.objective, step.fixed_rows);
   CONCERTO_CHECK(step.prior == nullptr || takes_prior(step), "only conjugate gradient takes a prior");
   const auto* const prepared = dynamic_cast<const GramBuffer*>(step.gram);
   if (prepared != nullptr && prepared->rounded.rows && prepared->rounded.source == view.fixed) {

@@ -129,7 +129,7 @@ class ExactSolver {
       add_outer_products(1, sum, sum, width, width, static_cast<float>(-1.0 / bias.weight), system, apart);
       scale_add(static_cast<float>(-bias.residuals / bias.weight), sum, 1.0F, right, width);
     }
-    const auto penalty = static_cast<float>(step_.objective.penalty(counted, step_.fixed_rows));
+    const auto penalty = static_cast<float>(step_.objective.penalty(counted, step_.penalized_rows));
     for (std::size_t i = 0; i < step_.rank; ++i) system[i * apart + i] += penalty;
     for (std::size_t i = step_.rank; i < width; ++i) system[i * apart + i] = 1.0F;
     queued_systems_.push_back({row, bias});

@@ -101,7 +101,8 @@ class CgGroupImpl final : public CgGroup {
     if (counted == 0.0) return clear_row(step_, row);
     const std::size_t u = size_++;
     copy_row(step_.target + row * width(), width(), turned_ != nullptr ? p(u) : x(u));
-    rows_[u] = {.row = row, .penalty = static_cast<float>(step_.objective.penalty(counted, step_.fixed_rows)), .bias{}};
+    rows_[u] = {
+        .row = row, .penalty = static_cast<float>(step_.objective.penalty(counted, step_.penalized_rows)), .bias{}};
     if (!has_biases()) return;
     fill(fixed_row_sum(u), width(), 0.0F);
     const double bias_penalty = step_.objective.bias_penalty(counted);

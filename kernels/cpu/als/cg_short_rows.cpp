@@ -98,7 +98,7 @@ class LaneSolver {
     for (std::size_t u = 0; u < kLanes; ++u) {
       const double counted = u < rows.size() ? step_.counted(rows[u]) : 0.0;
       is_empty_[u] = counted == 0.0;
-      penalties_[u] = static_cast<float>(step_.objective.penalty(counted, step_.fixed_rows));
+      penalties_[u] = static_cast<float>(step_.objective.penalty(counted, step_.penalized_rows));
       bias_weights_[u] = 1.0F;
       if (is_empty_[u]) continue;
       columns[u] = step_.ratings.row_columns(rows[u]);

@@ -124,7 +124,7 @@ class WoodburySolver {
 
   [[nodiscard]] std::size_t penalty_count(RowIndex row) const { return static_cast<std::size_t>(step_.counted(row)); }
   [[nodiscard]] float inverse_penalty(RowIndex row) const {
-    return static_cast<float>(1.0 / step_.objective.penalty(step_.counted(row), step_.fixed_rows));
+    return static_cast<float>(1.0 / step_.objective.penalty(step_.counted(row), step_.penalized_rows));
   }
 
   /// Fills `panel_` with Y^T, or with B^-1/2 Y^T if `turned_` is set. Columns beyond the row's interactions are zero.

@@ -74,7 +74,7 @@ HWY_INLINE void start_row(const RowStep& step, SubspaceRow& row, const float* ze
   const RowIndex* columns = step.ratings.columns.data();
   const float* rows[kGroup];
   const double counted = step.counted(row.row);
-  row.penalty = static_cast<float>(step.objective.penalty(counted, step.fixed_rows));
+  row.penalty = static_cast<float>(step.objective.penalty(counted, step.penalized_rows));
   if (row.sum != nullptr) fill(row.sum, width, 0.0F);
   for (EntryIndex e = row.begin; e < row.end; e += kGroup) {
     for (std::size_t r = 0; r < kGroup; ++r) {
@@ -278,12 +278,14 @@ void allocate(SubspaceScratch& scratch, const RowStep& step, std::size_t width, 
 }  // namespace
 
 void CpuBackend::solve_slices(const SubspaceStep& step) {
-  const RowStep view = make_row_step(step.ratings, step.fixed, step.gram, step.target, step.rows, step.objective);
+  const RowStep view =
+      make_row_step(step.ratings, step.fixed, step.gram, step.target, step.rows, step.objective, step.fixed_rows);
   CONCERTO_CHECK(step.slice > 0, "solve_slices: an empty slice");
   if (step.rows.size() == 0) return;
   if (step.slice >= view.rank && view.rank <= kMaxCholeskyRank) {  // one slice is the whole system
     SolveStep whole{step.ratings, step.fixed, step.gram, step.target, step.rows, step.objective};
     whole.inner = InnerSolver::kCholesky;
+    whole.fixed_rows = step.fixed_rows;
     solve_rows(whole);
     return;
   }

@@ -103,7 +103,7 @@ bool solve_summed(const RowStep& step, const SummedSystems& summed, RowIndex row
     add_outer_products(1, sum, sum, width, width, static_cast<float>(-1.0 / bias.weight), system, apart);
     scale_add(static_cast<float>(-bias.residuals / bias.weight), sum, 1.0F, right, width);
   }
-  const auto penalty = static_cast<float>(step.objective.penalty(counted, step.fixed_rows));
+  const auto penalty = static_cast<float>(step.objective.penalty(counted, step.penalized_rows));
   for (std::size_t i = 0; i < rank; ++i) system[i * apart + i] += penalty;
   for (std::size_t i = rank; i < width; ++i) system[i * apart + i] = 1.0F;
   float* x = right;
@@ -183,7 +183,7 @@ void CpuBackend::solve_systems(const SystemsStep& step) {
   view.gram = step.objective.is_implicit() ? step.gram.data() : nullptr;
   view.target = target.data();
   view.target_biases = step.objective.biases ? target.biases().data() : nullptr;
-  view.fixed_rows = step.fixed_rows;
+  view.penalized_rows = step.fixed_rows;
   view.width = target.stride();
   view.rank = target.rank();
   view.cg_steps = step.cg_steps;

@@ -47,6 +47,12 @@ struct RoundedTable {
 struct GramBuffer final : Buffer {
   explicit GramBuffer(std::uint32_t gram_rank)
       : rank(gram_rank), stride(FactorTable::padded(gram_rank)), values(stride * stride + 16, 0.0F) {}
+  /// `packed` is the upper triangle, row by row.
+  GramBuffer(std::uint32_t gram_rank, std::span<const float> packed) : GramBuffer(gram_rank) {
+    for (std::size_t a = 0, k = 0; a < rank; ++a) {
+      for (std::size_t b = a; b < rank; ++b) values[a * stride + b] = values[b * stride + a] = packed[k++];
+    }
+  }
   [[nodiscard]] std::uint64_t bytes() const noexcept override { return values.size() * sizeof(float); }
   std::uint32_t rank;
   std::size_t stride;
@@ -96,6 +102,9 @@ class CpuBackend final : public Backend {
 
   // rounding.cpp
   [[nodiscard]] std::unique_ptr<Buffer> prepare_fixed(const Buffer& table, const Objective& objective) override;
+  [[nodiscard]] std::unique_ptr<Buffer> prepare_part(const Buffer& table, std::uint32_t rank,
+                                                     std::span<const float> packed) override;
+  void add_rounded_copy(const FactorTable& factors, GramBuffer& prepared);
   [[nodiscard]] bool multiplies_pairs() const;
 
   // als.cpp, subspace.cpp

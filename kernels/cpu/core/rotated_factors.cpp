@@ -56,7 +56,7 @@ RotatedFactors::RotatedFactors(ThreadPool& pool, const RowStep& step, bool is_ro
     }
   }
   for (std::size_t counted = 1; counted < width_; ++counted) {
-    const double penalty = objective_.penalty(static_cast<double>(counted), step.fixed_rows);
+    const double penalty = objective_.penalty(static_cast<double>(counted), step.penalized_rows);
     for (std::size_t j = 0; j < step.rank; ++j)
       scales_[counted * width_ + j] =
           static_cast<float>(1.0 / std::sqrt(objective_.base_weight() * values[j] + penalty));

@@ -6,7 +6,7 @@
 namespace concerto::cpu {
 
 RowStep make_row_step(const Buffer* ratings, const Buffer* fixed, const Buffer* gram, Buffer* target, RowRange rows,
-                      const Objective& objective) {
+                      const Objective& objective, RowIndex fixed_rows) {
   const FactorTable& fixed_table = buffer_as<TableBuffer>(fixed).factors;
   FactorTable& target_table = buffer_as<TableBuffer>(target).factors;
   RowStep step;
@@ -15,6 +15,7 @@ RowStep make_row_step(const Buffer* ratings, const Buffer* fixed, const Buffer* 
   step.fixed = fixed_table.data();
   step.target = target_table.data();
   step.fixed_rows = fixed_table.rows();
+  step.penalized_rows = fixed_rows > 0 ? fixed_rows : step.fixed_rows;
   step.width = target_table.stride();
   step.rank = target_table.rank();
   CONCERTO_CHECK(fixed_table.rank() == target_table.rank(), "the two tables of a step differ in rank");

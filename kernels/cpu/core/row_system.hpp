@@ -34,6 +34,7 @@ struct RowStep {
   float* target_biases = nullptr;      ///< null without biases
   const FactorTable* prior = nullptr;  ///< as in SolveStep
   RowIndex fixed_rows = 0;
+  RowIndex penalized_rows = 0;  ///< See SolveStep::fixed_rows.
   std::size_t width = 0;
   std::uint32_t rank = 0;
   std::uint32_t cg_steps = 0;
@@ -78,7 +79,7 @@ struct RowStep {
 
 /// A step's view of its buffers; a mismatch of kinds or shapes is the caller's bug.
 [[nodiscard]] RowStep make_row_step(const Buffer* ratings, const Buffer* fixed, const Buffer* gram, Buffer* target,
-                                    RowRange rows, const Objective& objective);
+                                    RowRange rows, const Objective& objective, RowIndex fixed_rows);
 
 /// A view of what sums of entries read; it has no target.
 [[nodiscard]] RowStep make_sum_step(const SumStep& step);

@@ -62,7 +62,7 @@ void CudaBackend::solve_ranges(const SolveStep& step, std::span<const RowRange> 
     for (const RowRange rows : ranges) write_rows(*uploaded, rows, *step.prior);
     priors = uploaded.get();
   }
-  SystemArguments a = system_arguments(pool_, stream_, ratings, fixed, gram, target, step.objective);
+  SystemArguments a = system_arguments(pool_, stream_, ratings, fixed, gram, target, step.objective, step.fixed_rows);
   if (priors != nullptr) {
     const auto& table = buffer_as<TableBuffer>(priors);
     CONCERTO_CHECK(table.shape == target.shape, "the priors and their table differ in shape");
@@ -70,8 +70,7 @@ void CudaBackend::solve_ranges(const SolveStep& step, std::span<const RowRange> 
   }
   const bool is_turned = is_solved_in_eigenbasis(facts_, step, fixed);
   if (is_turned) turn_fixed_side(step);
-  const RowTerms& terms = row_terms(pool_, stream_, ratings, step.objective, step.cold_rows);
-  a.penalties = terms.penalties.data();
+  const RowTerms& terms = row_terms(pool_, stream_, ratings, step.objective, step.fixed_rows);
   a.cg = {step, terms.counts.data(), cached_preconditioner(pool_, stream_, step), target.stride};
   if (step.objective.nonnegative) {  // Batches of rows are summed, and then solved from their sums.
     a.failed_row = failed_row(RowSystem::kRow, ratings, step.objective);

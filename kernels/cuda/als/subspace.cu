@@ -166,7 +166,7 @@ void CudaBackend::solve_slice_batch(const SubspaceStep& step, RowRange rows, std
   const GramBuffer* gram = step.objective.is_implicit() ? &buffer_as<GramBuffer>(step.gram) : nullptr;
   const PlanLimits limits{0, kSegmentEntries};
   const DeviceRowPlan& plan = row_plan(pool_, stream_, ratings, step.objective, {&rows, 1}, limits);
-  SystemArguments a = system_arguments(pool_, stream_, ratings, fixed, gram, target, step.objective);
+  SystemArguments a = system_arguments(pool_, stream_, ratings, fixed, gram, target, step.objective, step.fixed_rows);
   const bool is_bf16 = !fixed.shadow.empty();
   const std::uint32_t rank = a.width;
   const std::uint64_t slice = std::min(step.slice, rank);

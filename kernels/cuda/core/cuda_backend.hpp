@@ -171,6 +171,8 @@ class CudaBackend final : public Backend, public Device {
 
   // gram.cu
   [[nodiscard]] std::unique_ptr<Buffer> gram(const Buffer& table) override;
+  [[nodiscard]] std::unique_ptr<Buffer> prepare_part(const Buffer& table, std::uint32_t rank,
+                                                     std::span<const float> packed) override;
   [[nodiscard]] double inner_product(const Buffer& gram_a, const Buffer& gram_b) override;
   void measure_inner_product(const Buffer& gram_a, const Buffer& gram_b, double& product) override;
 
@@ -243,6 +245,10 @@ class CudaBackend final : public Backend, public Device {
   [[nodiscard]] std::unique_ptr<Buffer> load_counts(std::span<const EntryIndex> counts, RowIndex columns) override;
   void pack_rows(const Buffer& buffer, std::span<const RowRun> runs, bool has_rates, float* to) override;
   void unpack_rows(const float* from, std::span<const RowRun> runs, bool has_rates, Buffer& buffer) override;
+  void pack_listed(const Buffer& buffer, std::span<const RowIndex> rows, float* to) override;
+  void unpack_listed(const float* from, std::span<const RowIndex> rows, Buffer& buffer) override;
+  void pick_listed(const float* from, std::span<const RowIndex> rows, std::size_t width, float* to) override;
+  void add_to_listed(const float* from, std::span<const RowIndex> rows, std::size_t width, float* to) override;
   void round_rows(Buffer& buffer, std::span<const RowRange> ranges, const float* before, std::span<std::byte> pinned,
                   std::span<float> host_moves) override;
   void upload_rounded(std::span<const std::span<const std::byte>> host, std::span<const RowRange> ranges,

@@ -48,8 +48,8 @@ RowTerms make_row_terms(MemoryPool& pool, const Stream& stream, std::span<const 
 }
 
 const RowTerms& row_terms(MemoryPool& pool, const Stream& stream, const RatingsBuffer& ratings,
-                          const Objective& objective, RowIndex cold_columns) {
-  const RowIndex column_count = ratings.column_count - cold_columns;
+                          const Objective& objective, RowIndex fixed_rows) {
+  const RowIndex column_count = fixed_rows > 0 ? fixed_rows : ratings.column_count;
   for (const RowTerms& known : ratings.terms) {
     if (same_terms(known.objective, objective) && known.column_count == column_count) return known;
   }

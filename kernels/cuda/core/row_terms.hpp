@@ -18,7 +18,7 @@ namespace concerto::cuda {
                                       RowIndex column_count, const Objective& objective);
 /// The terms of an orientation's rows, made the first time that they are asked for under an objective.
 [[nodiscard]] const RowTerms& row_terms(MemoryPool& pool, const Stream& stream, const RatingsBuffer& ratings,
-                                        const Objective& objective, RowIndex cold_columns = 0);
+                                        const Objective& objective, RowIndex fixed_rows = 0);
 /// The plan of a step's rows, made the first time it is asked for.
 [[nodiscard]] const DeviceRowPlan& row_plan(MemoryPool& pool, const Stream& stream, const RatingsBuffer& ratings,
                                             const Objective& objective, std::span<const RowRange> ranges,

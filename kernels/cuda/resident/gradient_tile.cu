@@ -26,8 +26,9 @@ struct SliceArguments {
   const EntryIndex* offsets = nullptr;  ///< The prefix sums of the items' interaction counts.
   const float* penalties = nullptr;
   const float* divisors = nullptr;  ///< Each item's interaction count plus its bias penalty. Null without biases.
-  const float* gram = nullptr;      ///< The rank x rank Gram matrix, or null for explicit ratings.
-  const float* inverse = nullptr;   ///< The rank x rank inverse preconditioner M^-1, or null.
+  const float* gram = nullptr;      ///< The Gram matrix, or null for explicit ratings.
+  const float* inverse = nullptr;   ///< The inverse preconditioner M^-1, or null.
+  std::uint64_t gram_stride = 0;    ///< The row length of both.
   CgVariant variant;
   RowRange slice;
   std::uint32_t rank = 0;
@@ -67,12 +68,13 @@ struct ItemVectors {
     for (std::uint32_t c = lane(); c < rank; c += 32) to[c] += static_cast<float>(scale) * values[c];
   }
   /// Sets `image` to M^-1 r, and returns its dot product with r.
-  [[nodiscard]] __device__ double precondition(const float* inverse) const {
+  [[nodiscard]] __device__ double precondition(const SliceArguments& a) const {
+    const float* const inverse = a.inverse;
     __syncwarp();
     for (std::uint32_t c = lane(); c < rank; c += 32) {
       float sum = inverse == nullptr ? residual[c] : 0.0F;
       for (std::uint32_t k = 0; inverse != nullptr && k < rank; ++k)
-        sum += residual[k] * inverse[std::uint64_t{k} * rank + c];
+        sum += residual[k] * inverse[k * a.gram_stride + c];
       image[c] = sum;
     }
     return dot(residual, image);
@@ -91,32 +93,33 @@ __device__ void apply_dense_terms(const SliceArguments& a, const ItemVectors& it
   for (std::uint32_t c = ItemVectors::lane(); c < a.rank; c += 32) {
     float sum = 0.0F;
     if (a.gram != nullptr) {
-      for (std::uint32_t k = 0; k < a.rank; ++k) sum += item.vector[k] * a.gram[std::uint64_t{k} * a.rank + c];
+      for (std::uint32_t k = 0; k < a.rank; ++k) sum += item.vector[k] * a.gram[k * a.gram_stride + c];
     }
     item.image[c] = a.base * sum + penalty * item.vector[c];
   }
   if (item.divisor > 0.0) item.add(item.image, -item.dot(item.user_sum, item.vector) / item.divisor, item.user_sum);
 }
 
-__device__ ItemCgState first_direction(const ItemVectors& item, double tolerance, const float* inverse) {
+__device__ ItemCgState first_direction(const ItemVectors& item, const SliceArguments& a) {
+  const double tolerance = a.tolerance;
   const double ratings = item.divisor > 0.0 ? item.total[std::size_t{2} * item.rank] : 0.0;
   for (std::uint32_t c = ItemVectors::lane(); c < item.rank; c += 32) item.residual[c] = item.total[c] - item.image[c];
   if (item.divisor > 0.0) item.add(item.residual, -ratings / item.divisor, item.user_sum);
-  const double norm = item.precondition(inverse);
+  const double norm = item.precondition(a);
   const bool goes_on = item.has_entries && norm > tolerance * norm;
   item.write_direction(0.0F, goes_on, 0.0F);
   return {goes_on ? norm : 0.0, tolerance * norm, ratings};
 }
 
 /// Takes one step and writes the next direction. Returns the new squared residual norm, or 0 if the item has finished.
-__device__ double next_direction(const ItemVectors& item, const ItemCgState& state, const float* inverse,
+__device__ double next_direction(const ItemVectors& item, const ItemCgState& state, const SliceArguments& a,
                                  bool is_only_step) {
   item.add(item.image, 1.0, item.total);
   const double curvature = item.dot(item.vector, item.image);
   const bool steps = state.norm > 0.0 && curvature > 0.0;
   const float length = steps ? static_cast<float>(state.norm / curvature) : 0.0F;
   item.add(item.residual, -length, item.image);
-  const double next = item.precondition(inverse);
+  const double next = item.precondition(a);
   const bool goes_on = steps && !is_only_step && next > state.convergence_threshold;
   item.write_direction(length, goes_on, goes_on ? static_cast<float>(next / state.norm) : 0.0F);
   return goes_on ? next : 0.0;
@@ -166,10 +169,9 @@ __global__ void __launch_bounds__(kTileBlock, 4) advance_items(SliceArguments a)
   }
   apply_dense_terms(a, item, a.penalties[row]);
   if (is_first) {
-    state = first_direction(item, a.tolerance, a.inverse);
+    state = first_direction(item, a);
   } else if (a.form == ProductForm::kProduct) {
-    state.norm =
-        next_direction(item, state, a.inverse, a.offsets[row + 1] - a.offsets[row] >= a.variant.single_step_entries);
+    state.norm = next_direction(item, state, a, a.offsets[row + 1] - a.offsets[row] >= a.variant.single_step_entries);
   } else {
     take_last_cg_step(item, state, a.solutions + at, has_biases);
   }
@@ -222,14 +224,14 @@ class GradientTile final : public DeviceTile {
 
   void sum(const TileProblem& problem, std::uint32_t pass, RowRange tile, std::span<float> sums) override {
     if (pass == 0) {
-      const auto& items = buffer_as<TableBuffer>(problem.items);
+      const auto& items = buffer_as<TableBuffer>(problem.moved);
       tile_ = tile;
       rank_ = items.shape.rank;
       pack_factors(backend_->stream(), items, tile, vector_buffer(solutions_, tile));
     }
     const std::span<const float> vectors(vector_buffer(pass == 0 ? solutions_ : directions_, tile), float_count(tile));
     backend_->sum_products_into(
-        {problem.ratings, problem.users, tile, problem.objective, pass_form(problem, pass), vectors}, sums);
+        {problem.ratings, problem.fixed, tile, problem.objective, pass_form(problem, pass), vectors}, sums);
   }
 
   void solve(const TileProblem& problem, std::uint32_t pass, RowRange slice, std::span<const float> totals,
@@ -243,14 +245,12 @@ class GradientTile final : public DeviceTile {
     a.offsets = counts.offsets.data();
     a.penalties = terms.penalties.data();
     a.divisors = terms.bias_divisors.data();
-    if (!problem.gram.empty()) {
-      float* const gram = gram_.at_least(pool, std::size_t{rank_} * rank_, kTileVectors);
-      if (pass == 0) {
-        unpack_gram(stream, problem.gram.data(), rank_, rank_, gram);
-        inverse_ = invert_preconditioner(pool, stream, gram, rank_, problem.variant);
-      }
-      a.gram = gram;
-      a.inverse = inverse_.data();
+    if (problem.prepared_gram != nullptr) {
+      const auto& gram = buffer_as<GramBuffer>(problem.prepared_gram);
+      a.gram = gram.values.data();
+      a.gram_stride = gram.stride;
+      a.inverse =
+          cached_preconditioner(pool, stream, {.gram = &gram, .rows = {}, .objective = {}, .variant = problem.variant});
     }
     a.variant = problem.variant;
     a.slice = slice;
@@ -272,7 +272,7 @@ class GradientTile final : public DeviceTile {
 
   std::span<const float> apply(const TileProblem& problem, std::uint32_t pass,
                                std::span<const float> results) override {
-    const auto& items = buffer_as<TableBuffer>(problem.items);
+    const auto& items = buffer_as<TableBuffer>(problem.moved);
     const std::size_t finished = float_count(tile_) + (items.shape.biases ? tile_.size() : 0);
     TileArguments a;
     a.values = float_count(tile_);
@@ -309,8 +309,6 @@ class GradientTile final : public DeviceTile {
   Scratch<float> solutions_;
   Scratch<float> directions_;
   Scratch<float> finished_;
-  Scratch<float> gram_;
-  DeviceArray<float> inverse_;
   Scratch<ItemCgState> recurrences_;
   Scratch<float> residuals_;
   Scratch<float> user_sums_;

@@ -92,6 +92,54 @@ __global__ void digest_runs(RunList list, PackedTable<const float> table, unsign
   if (threadIdx.x % 32 == 0 && sum != 0) atomicAdd(digests + run.offset, sum);
 }
 
+/// Calls visit(row, column, place) for this thread's values of the listed rows, which have `width` values each. `place`
+/// is the value's offset in the packed form. A warp takes one row.
+template <class Visit>
+__device__ __forceinline__ void for_each_listed(const RowIndex* rows, std::uint64_t count, std::uint64_t width,
+                                                const Visit& visit) {
+  const std::uint64_t k = (std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x) / 32;
+  if (k >= count) return;
+  const std::uint64_t row = rows[k];
+  for (std::uint64_t column = threadIdx.x % 32; column < width; column += 32) visit(row, column, k * width + column);
+}
+
+__global__ void pack_list(const RowIndex* rows, std::uint64_t count, PackedTable<const float> table, float* to) {
+  for_each_listed(rows, count, table.floats, [&](std::uint64_t row, std::uint64_t column, std::uint64_t place) {
+    to[place] = column < table.rank ? table.master[row * table.stride + column] : table.biases[row];
+  });
+}
+
+__global__ void unpack_list(const RowIndex* rows, std::uint64_t count, PackedTable<float> table, std::uint16_t* shadow,
+                            const float* from) {
+  for_each_listed(rows, count, table.floats, [&](std::uint64_t row, std::uint64_t column, std::uint64_t place) {
+    const std::uint64_t at = row * table.stride + column;
+    (column < table.rank ? table.master[at] : table.biases[row]) = from[place];
+    if (column < table.rank && shadow != nullptr) shadow[at] = bf16_bits(from[place]);
+  });
+}
+
+__global__ void pick_list(const RowIndex* rows, std::uint64_t count, std::uint64_t width, const float* from,
+                          float* to) {
+  for_each_listed(rows, count, width, [&](std::uint64_t row, std::uint64_t column, std::uint64_t place) {
+    to[place] = from[row * width + column];
+  });
+}
+
+__global__ void add_to_list(const RowIndex* rows, std::uint64_t count, std::uint64_t width, const float* from,
+                            float* to) {
+  for_each_listed(rows, count, width, [&](std::uint64_t row, std::uint64_t column, std::uint64_t place) {
+    to[row * width + column] += from[place];
+  });
+}
+
+template <class Kernel, class... Arguments>
+void launch_over_list(const Stream& stream, const char* name, Kernel kernel, std::span<const RowIndex> rows,
+                      const Arguments&... arguments) {
+  if (rows.empty()) return;
+  launch(stream, name, kernel, {.grid_x = blocks_for(rows.size(), kRunBlock / 32), .block = kRunBlock}, rows.data(),
+         std::uint64_t{rows.size()}, arguments...);
+}
+
 std::vector<RowRun> make_indexed_runs(std::span<const RowRange> ranges) {
   std::vector<RowRun> runs;
   runs.reserve(ranges.size());
@@ -118,6 +166,23 @@ void CudaBackend::unpack_rows(const float* from, std::span<const RowRun> runs, b
   if (has_rates) require_accumulators(pool_, stream_, table);
   launch_over_runs(stream_, "unpack_runs", unpack_runs, table.shape, runs, packed_table(table, has_rates),
                    table.shadow.data(), from, 0.0F);
+}
+
+void CudaBackend::pack_listed(const Buffer& buffer, std::span<const RowIndex> rows, float* to) {
+  launch_over_list(stream_, "pack_list", pack_list, rows, packed_table(buffer_as<TableBuffer>(&buffer), false), to);
+}
+
+void CudaBackend::unpack_listed(const float* from, std::span<const RowIndex> rows, Buffer& buffer) {
+  auto& table = buffer_as<TableBuffer>(&buffer);
+  launch_over_list(stream_, "unpack_list", unpack_list, rows, packed_table(table, false), table.shadow.data(), from);
+}
+
+void CudaBackend::pick_listed(const float* from, std::span<const RowIndex> rows, std::size_t width, float* to) {
+  launch_over_list(stream_, "pick_list", pick_list, rows, std::uint64_t{width}, from, to);
+}
+
+void CudaBackend::add_to_listed(const float* from, std::span<const RowIndex> rows, std::size_t width, float* to) {
+  launch_over_list(stream_, "add_to_list", add_to_list, rows, std::uint64_t{width}, from, to);
 }
 
 void CudaBackend::fill_factors(Buffer& buffer, RowRange rows, float value) {

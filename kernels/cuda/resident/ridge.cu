@@ -89,15 +89,23 @@ __global__ void weigh_feature_rows(RunList list, FeatureMatrix features, const f
   });
 }
 
-/// Sets `table` to the prediction `features` * `map`, times the table's scale. If `weights` is not null, each row's
-/// prediction is also multiplied by its weight, and is added to `table` instead.
-__global__ void predict_feature_rows(RunList list, FeatureMatrix features, const float* weights, const float* map,
+/// Sets `table` to the prediction `features` * `map`, times the table's scale.
+__global__ void predict_feature_rows(RunList list, FeatureMatrix features, const float* map,
                                      ColumnSliceView<float> table) {
-  multiply_row(list.runs[blockIdx.y], features, map, [&](std::uint64_t row, std::uint64_t place, float(&sums)[4]) {
-    table.for_each(place, [&](unsigned k, float& value, float scale) {
-      value = weights != nullptr ? value + weights[row] * scale * sums[k] : scale * sums[k];
-    });
+  multiply_row(list.runs[blockIdx.y], features, map, [&](std::uint64_t, std::uint64_t place, float(&sums)[4]) {
+    table.for_each(place, [&](unsigned k, float& value, float scale) { value = scale * sums[k]; });
   });
+}
+
+/// Adds the prediction for `rows[place]`, times its weight and the table's scale, to row `place` of `table`.
+__global__ void add_weighted_priors(const RowIndex* rows, std::uint64_t count, FeatureMatrix features,
+                                    const float* weights, const float* map, ColumnSliceView<float> table) {
+  const std::uint64_t place = (std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x) / 4;
+  if (place >= count) return;
+  const std::uint64_t row = rows[place];
+  float sums[4] = {};
+  features.multiply(features.offsets[row], features.offsets[row + 1], 1, map, sums);
+  table.for_each(place, [&](unsigned k, float& value, float scale) { value += weights[row] * scale * sums[k]; });
 }
 
 /// Computes partial sums of the product of the transposed feature matrix with `of_rows`. Each warp sums one segment of
@@ -224,15 +232,26 @@ class CudaRidge final : public DeviceRidge {
       priors_.reset();
       priors_ = backend_.plain_table(shape, "priors");
     }
-    write_predictions(runs, nullptr, column_slice<float>(*priors_, 0, strength_));
+    write_predictions(runs, column_slice<float>(*priors_, 0, strength_));
     return *priors_;
   }
 
-  void add_to_sums(RowRange rows, std::span<float> sums, std::size_t floats, std::size_t right) override {
-    const RowRun run{rows, 0};
-    write_predictions({&run, 1}, weights_.data(),
-                      {sums.data() + right, shape_.biases ? sums.data() + floats - 1 : nullptr, floats, floats,
-                       shape_.rank, 0, penalty_, bias_penalty_});
+  void add_to_sums(std::span<const RowIndex> rows, std::span<float> sums, std::size_t floats,
+                   std::size_t right) override {
+    ColumnSliceView<float> table{sums.data() + right,
+                                 shape_.biases ? sums.data() + floats - 1 : nullptr,
+                                 floats,
+                                 floats,
+                                 shape_.rank,
+                                 0,
+                                 penalty_,
+                                 bias_penalty_};
+    for (unsigned slice = 0; slice < slices_; ++slice, table.first_column += kSlice) {
+      launch(stream_, "add_weighted_priors", add_weighted_priors,
+             {.grid_x = blocks_for(rows.size(), kRunBlock / 4), .block = kRunBlock}, rows.data(),
+             std::uint64_t{rows.size()}, rows_, static_cast<const float*>(weights_.data()),
+             static_cast<const float*>(map_.data() + slice * floats_), table);
+    }
   }
 
   /// A row x with the weight w and the prior p changes the penalty by w p.(p / s - 2 x), where s is the strength. The
@@ -289,9 +308,9 @@ class CudaRidge final : public DeviceRidge {
     add_segments(stream_, plan, partials.data(), {out, floats_});
   }
 
-  void write_predictions(std::span<const RowRun> runs, const float* weights, ColumnSliceView<float> table) {
+  void write_predictions(std::span<const RowRun> runs, ColumnSliceView<float> table) {
     for (unsigned slice = 0; slice < slices_; ++slice, table.first_column += kSlice) {
-      launch_over_runs(stream_, "predict_feature_rows", predict_feature_rows, shape_, runs, rows_, weights,
+      launch_over_runs(stream_, "predict_feature_rows", predict_feature_rows, shape_, runs, rows_,
                        map_.data() + slice * floats_, table);
     }
   }

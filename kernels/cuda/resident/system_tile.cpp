@@ -14,18 +14,18 @@ class SystemTile final : public DeviceTile {
   explicit SystemTile(CudaBackend& backend) : backend_(&backend) {}
 
   void sum(const TileProblem& problem, std::uint32_t /*pass*/, RowRange tile, std::span<float> sums) override {
-    backend_->sum_systems_into({problem.ratings, problem.users, tile, problem.objective}, sums.data());
+    backend_->sum_systems_into({problem.ratings, problem.fixed, tile, problem.objective}, sums.data());
   }
 
   /// Solves a copy of the items in `slice`, because the item matrix must not change before all workers have their
   /// results.
   void solve(const TileProblem& problem, std::uint32_t /*pass*/, RowRange slice, std::span<const float> totals,
              std::span<float> results) override {
-    const TableShape shape = buffer_as<TableBuffer>(problem.items).shape;
+    const TableShape shape = buffer_as<TableBuffer>(problem.moved).shape;
     const auto copy = backend_->create_table({slice.size(), shape.rank, shape.biases});
     const RowRun in_items{slice, 0};
     const RowRun in_copy{{0, slice.size()}, 0};
-    backend_->pack_rows(*problem.items, {&in_items, 1}, false, results.data());
+    backend_->pack_rows(*problem.moved, {&in_items, 1}, false, results.data());
     backend_->unpack_rows(results.data(), {&in_copy, 1}, false, *copy);
     const SystemRows& rows = cached_system_rows(problem, slice);
     backend_->solve_systems_from({.target = copy.get(),

@@ -10,14 +10,14 @@ class SoftmaxTile final : public DeviceTile {
 
   void sum(const TileProblem& problem, std::uint32_t /*pass*/, RowRange tile, std::span<float> sums) override {
     // NOLINTNEXTLINE(cppcoreguidelines-pro-type-const-cast): A step with sums only reads its target.
-    auto* const items = const_cast<Buffer*>(problem.items);
-    backend_->queue_softmax({problem.ratings, problem.users, problem.negatives, items, tile, problem.terms}, {&tile, 1},
+    auto* const items = const_cast<Buffer*>(problem.moved);
+    backend_->queue_softmax({problem.ratings, problem.fixed, problem.negatives, items, tile, problem.terms}, {&tile, 1},
                             sums.data());
   }
 
   void solve(const TileProblem& problem, std::uint32_t /*pass*/, RowRange slice, std::span<const float> totals,
              std::span<float> results) override {
-    update_rows_from_sums(backend_->stream(), problem.terms, buffer_as<TableBuffer>(problem.items), slice,
+    update_rows_from_sums(backend_->stream(), problem.terms, buffer_as<TableBuffer>(problem.moved), slice,
                           totals.data(), results.data());
   }
 

@@ -90,7 +90,7 @@ void RunSnapshots::take(const StateView& state) {
     };
     if (do_all_write_) {
       for (const RowRange rows : owned_rows(plan_.of(array.side), place_)) copy(rows);
-    } else if (state.are_users_apart && array.side == partitioned_side_) {
+    } else if (state.is_apart.at(static_cast<std::size_t>(array.side))) {
       of_owners.push_back(array);
     } else if (ranks_ == 1) {
       copy({0, array.rows});
@@ -101,29 +101,21 @@ void RunSnapshots::take(const StateView& state) {
       }
     }
   }
-  if (!of_owners.empty()) copy_for_gather(of_owners);
+  for (const StateArray& array : of_owners) copy_for_gather(array);
   if (!do_all_write_ && place_ != 0) pending_.reset();
   // The writer can still be busy here only if this is the checkpoint of a stopped run. It is then submitted later by
   // `wait`, which can block without making the worker appear stalled.
-  if (gather_.tables.empty() && !is_busy()) submit_to_writer();
+  if (gather_.batches.empty() && !is_busy()) submit_to_writer();
 }
 
-void RunSnapshots::copy_for_gather(std::span<const StateArray> users) {
-  std::size_t width = 0;
-  for (const StateArray& array : users) {
-    gather_.tables.push_back({array.name, array.rows, array.width});
-    width += array.width;
-  }
-  const std::vector<RowRange> own = owned_rows(plan_.of(partitioned_side_), place_);
-  for (const RowRange batch : cut_batches(users.front().rows, width * sizeof(float), kBatchBytes)) {
-    std::vector<float>& mine = gather_.batches.emplace_back(GatherState::Batch{batch, {}}).mine;
-    for (const StateArray& array : users) {
-      for (const RowRange rows : rows_within(own, batch)) {
-        for (RowIndex r = rows.begin; r < rows.end; ++r) {
-          const float* const row = array.data + r * array.stride;
-          mine.insert(mine.end(), row, row + array.width);
-        }
-      }
+void RunSnapshots::copy_for_gather(const StateArray& array) {
+  const std::vector<RowRange> own = owned_rows(plan_.of(array.side), place_);
+  for (const RowRange batch : cut_batches(array.rows, array.width * sizeof(float), kBatchBytes)) {
+    std::vector<float>& mine =
+        gather_.batches.emplace_back(array.name, array.side, array.width, batch, std::vector<float>()).mine;
+    for (const RowRange rows : rows_within(own, batch)) {
+      for (RowIndex r = rows.begin; r < rows.end; ++r)
+        mine.append_range(std::span(array.data + r * array.stride, array.width));
     }
   }
 }
@@ -131,33 +123,29 @@ void RunSnapshots::copy_for_gather(std::span<const StateArray> users) {
 std::optional<PartialGather> RunSnapshots::next_gather_batch() {
   if (gather_.batches.empty()) return std::nullopt;
   const GatherState::Batch& batch = gather_.batches.front();
-  std::size_t width = 0;
-  for (const SnapshotTable& table : gather_.tables) width += table.width;
   std::vector<std::size_t> sizes(ranks_);
   for (Rank owner = 0; owner < ranks_; ++owner) {
-    for (const RowRange rows : rows_within(owned_rows(plan_.of(partitioned_side_), owner), batch.rows)) {
-      sizes[owner] += rows.size() * width * sizeof(float);
+    for (const RowRange rows : rows_within(owned_rows(plan_.of(batch.side), owner), batch.rows)) {
+      sizes[owner] += std::size_t{rows.size()} * batch.width * sizeof(float);
     }
   }
-  if (place_ == 0) gather_.all.resize(batch.rows.size() * width);
+  if (place_ == 0) gather_.all.resize(std::size_t{batch.rows.size()} * batch.width);
   return PartialGather{std::as_bytes(std::span(batch.mine)), std::as_writable_bytes(std::span(gather_.all)),
                        std::move(sizes)};
 }
 
 void RunSnapshots::finish_gather_batch() {
   if (gather_.batches.empty()) return;
-  const RowRange batch = gather_.batches.front().rows;
-  gather_.batches.pop_front();
+  const GatherState::Batch& batch = gather_.batches.front();
   const float* next = gather_.all.data();
   for (Rank owner = 0; owner < ranks_ && pending_; ++owner) {
     const std::uint32_t epoch = pending_->head.epoch;
-    for (const SnapshotTable& table : gather_.tables) {
-      for (const RowRange rows : rows_within(owned_rows(plan_.of(partitioned_side_), owner), batch)) {
-        pending_->part.add({table.name, rows, formed_, epoch, epoch}, table.width, next, table.width);
-        next += std::size_t{rows.size()} * table.width;
-      }
+    for (const RowRange rows : rows_within(owned_rows(plan_.of(batch.side), owner), batch.rows)) {
+      pending_->part.add({batch.name, rows, formed_, epoch, epoch}, batch.width, next, batch.width);
+      next += std::size_t{rows.size()} * batch.width;
     }
   }
+  gather_.batches.pop_front();
   if (!gather_.batches.empty()) {
     if (pending_) spill(pending_->turn, pending_->part);
     return;

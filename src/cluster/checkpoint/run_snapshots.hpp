@@ -50,11 +50,8 @@ class RunSnapshots final : public StateTaker {
   /// Sets the model that the run started from, which checkpoints then record.
   void set_lineage(std::shared_ptr<const Lineage> lineage) { lineage_ = std::move(lineage); }
 
-  /// Sets which matrix is partitioned among the workers. If it is the item matrix, read "items" for "users" in the
-  /// comments of this class.
-  void set_partitioned_side(Side side) noexcept { partitioned_side_ = side; }
-  /// The user rows of a state that this worker needs if users are partitioned, or nullopt if it needs all.
-  using NeededUsers = std::optional<std::vector<RowRange>>;
+  /// By side, the rows of a state that this worker needs if the matrix is partitioned, or nullopt if it needs all.
+  using NeededRows = std::array<std::optional<std::vector<RowRange>>, 2>;
 
   /// Begins a single-process run. Locks the checkpoint folder, and returns the state to resume from, if any. Throws the
   /// errors of snapshot_compatibility.hpp, `SnapshotFolder` and `restore_snapshot`. One of the three `begin_` methods
@@ -63,7 +60,7 @@ class RunSnapshots final : public StateTaker {
   /// Begins a distributed run, and must be called by all workers. The first worker reads the checkpoint, and all
   /// workers get its state or its error.
   [[nodiscard]] std::optional<TrainingState> begin_together(const LoadedData& data, const RankShare& share,
-                                                            RankSteps& steps, const NeededUsers& needed = {});
+                                                            RankSteps& steps, const NeededRows& needed = {});
   /// Begins on a worker that joins a running job. `origin` is the result of `origin()` on an initial worker. Accesses
   /// no files.
   void begin_as_joiner(SnapshotOrigin origin) { origin_ = std::move(origin); }
@@ -78,8 +75,7 @@ class RunSnapshots final : public StateTaker {
   /// Rolls back to the checkpoint that `roster` names, and sets newer checkpoints aside. All members must call this.
   /// They get the state from the first member that can read it, or else an error. May be repeated under a later
   /// membership view.
-  [[nodiscard]] TrainingState roll_back_together(const Roster& roster, RankSteps& steps,
-                                                 const NeededUsers& needed = {});
+  [[nodiscard]] TrainingState roll_back_together(const Roster& roster, RankSteps& steps, const NeededRows& needed = {});
 
   /// Applies a membership view without waiting for other workers. If the folder cannot be taken over, logs a warning
   /// and takes no checkpoints until the members change again.
@@ -90,7 +86,7 @@ class RunSnapshots final : public StateTaker {
   void apply_roster_together(const Roster& roster, const ShardPlan& plan, RankSteps& steps);
   /// Implements `ReadState` with the newest complete checkpoint of this run that this process can access. Reads the
   /// whole checkpoint. Thread-safe.
-  [[nodiscard]] std::optional<TrainingState> last_state(std::span<const RowRange> users) const;
+  [[nodiscard]] std::optional<TrainingState> last_state(Side side, std::span<const RowRange> rows) const;
 
   /// If a checkpoint is scheduled by epochs for `epoch`, waits for the previous one, but not so long that the worker
   /// appears stalled.
@@ -141,13 +137,15 @@ class RunSnapshots final : public StateTaker {
     std::optional<SnapshotFolder> folder;  ///< Set only on the first member.
     std::optional<SnapshotWriter> writer;
   };
-  /// User rows that are being gathered on the first worker. The rows of a batch are ordered by worker, then by table.
+  /// Rows that are being gathered on the first worker. The rows of a batch are ordered by worker.
   struct GatherState {
     struct Batch {
+      std::string name;  ///< Of its array.
+      Side side = Side::kUsers;
+      std::uint32_t width = 0;
       RowRange rows;
       std::vector<float> mine;
     };
-    std::vector<SnapshotTable> tables;
     std::deque<Batch> batches;
     std::vector<float> all;
   };
@@ -156,7 +154,7 @@ class RunSnapshots final : public StateTaker {
   [[nodiscard]] static std::uint64_t sequence_number(std::uint32_t epoch, bool is_at_its_end) {
     return 2 * std::uint64_t{epoch} + (is_at_its_end ? 1 : 0);
   }
-  [[nodiscard]] std::optional<TrainingState> acquire_folder(bool is_partitioned);
+  [[nodiscard]] std::optional<TrainingState> acquire_folder(const NeededRows& needed);
   void take_folder_over();
   void restart_interval_from_disk();
   void forget_past_terms();
@@ -164,21 +162,21 @@ class RunSnapshots final : public StateTaker {
   /// Returns the epoch history of a checkpoint. Throws the errors of `require_compatible_snapshot`, and
   /// Error{kUnsupported} if the history cannot be parsed.
   [[nodiscard]] TrainingCourse read_history(const Snapshot& snapshot) const;
-  /// Allocates `state` for a checkpoint, and returns the targets to load it into. These are all tables, or with
-  /// `is_partitioned` only those of the items.
-  [[nodiscard]] std::vector<SnapshotTarget> allocate_state(const Snapshot& snapshot, bool is_partitioned,
+  /// Allocates `state` for a checkpoint, and returns the targets to load it into. These are the tables of which
+  /// all rows are needed.
+  [[nodiscard]] std::vector<SnapshotTarget> allocate_state(const Snapshot& snapshot, const NeededRows& needed,
                                                            std::optional<TrainingState>& state) const;
-  void broadcast_state(Rank root, const std::string& name, const NeededUsers& needed,
+  void broadcast_state(Rank root, const std::string& name, const NeededRows& needed,
                        std::optional<TrainingState>& state, RankSteps& steps);
-  void distribute_users(Rank root, const std::string& name, std::span<const RowRange> needed, TrainingState& state,
-                        RankSteps& steps);
+  void distribute_rows(Rank root, const std::string& name, Side side, std::span<const RowRange> needed,
+                       TrainingState& state, RankSteps& steps);
   /// Reads the checkpoint `name`. Logs a warning and returns nullopt if this process cannot read it.
-  [[nodiscard]] std::optional<TrainingState> try_load_state(const std::string& name, bool is_partitioned) const;
+  [[nodiscard]] std::optional<TrainingState> try_load_state(const std::string& name, const NeededRows& needed) const;
   void set_newer_aside(const std::string& name) const;
   void find_writers(RankSteps& steps);
   void restart_interval(std::uint64_t turn);
   PendingSnapshot& begin_snapshot(std::uint64_t turn, const TrainingCourse& course);
-  void copy_for_gather(std::span<const StateArray> users);
+  void copy_for_gather(const StateArray& array);
   void spill(std::uint64_t turn, SnapshotPart& part);
   void submit_to_writer();
 
@@ -198,7 +196,6 @@ class RunSnapshots final : public StateTaker {
   std::uint32_t formed_ = kFirstMembership;
   Rank ranks_ = 1;
   ShardPlan plan_;  ///< The assignment of rows to workers.
-  Side partitioned_side_ = Side::kUsers;
   bool do_all_write_ = false;
   bool are_writers_known_ = false;
   SnapshotOrigin origin_;

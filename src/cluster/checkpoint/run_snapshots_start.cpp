@@ -71,6 +71,10 @@ void load_state_rows(const Snapshot& snapshot, Side side, std::span<const RowRan
   load_snapshot_rows(snapshot, targets, rows, pool);
 }
 
+std::array<bool, 2> partial_sides(const RunSnapshots::NeededRows& needed) {
+  return {needed.front().has_value(), needed.back().has_value()};
+}
+
 }  // namespace
 
 TrainingCourse RunSnapshots::read_history(const Snapshot& snapshot) const {
@@ -85,16 +89,17 @@ TrainingCourse RunSnapshots::read_history(const Snapshot& snapshot) const {
   return *std::move(course);
 }
 
-std::vector<SnapshotTarget> RunSnapshots::allocate_state(const Snapshot& snapshot, bool is_partitioned,
+std::vector<SnapshotTarget> RunSnapshots::allocate_state(const Snapshot& snapshot, const NeededRows& needed,
                                                          std::optional<TrainingState>& state) const {
-  TrainingState& made = state.emplace(read_history(snapshot), train_, options_, is_partitioned, partitioned_side_);
+  TrainingState& made = state.emplace(read_history(snapshot), train_, options_, partial_sides(needed));
   std::vector<SnapshotTarget> targets;
-  if (!is_partitioned) add_load_targets(made, partitioned_side_, targets);
-  add_load_targets(made, other_side(partitioned_side_), targets);
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    if (!made.of(side).factors.is_partial()) add_load_targets(made, side, targets);
+  }
   return targets;
 }
 
-std::optional<TrainingState> RunSnapshots::acquire_folder(bool is_partitioned) {
+std::optional<TrainingState> RunSnapshots::acquire_folder(const NeededRows& needed) {
   const OutputConfig& output = config_.output;
   FolderTerm& term = terms_.back();
   SnapshotFolder& held = term.folder.emplace(output.snapshots, output.snapshot_keep, log_, finishing_);
@@ -106,7 +111,7 @@ std::optional<TrainingState> RunSnapshots::acquire_folder(bool is_partitioned) {
   std::optional<TrainingState> state;
   if (!resumes_) return state;
   if (const auto there = list_snapshots(output.snapshots); !there.empty()) origin_.last_number = there.front().number;
-  const auto targets_of = [&](const Snapshot& snapshot) { return allocate_state(snapshot, is_partitioned, state); };
+  const auto targets_of = [&](const Snapshot& snapshot) { return allocate_state(snapshot, needed, state); };
   const std::optional<Snapshot> restored = restore_snapshot(output.snapshots, targets_of, pool_, log_);
   if (!restored) {
     log_.info(fmt::format("no checkpoint found in {}; training starts at epoch 1", output.snapshots));
@@ -123,63 +128,62 @@ std::optional<TrainingState> RunSnapshots::acquire_folder(bool is_partitioned) {
 std::optional<TrainingState> RunSnapshots::begin_alone(const HeldOut* validation) {
   origin_.data = describe_training_data(train_, validation != nullptr ? validation->entries() : 0,
                                         digest_of_users(train_.by_user(), validation, {}, pool_));
-  std::optional<TrainingState> state = acquire_folder(false);
+  std::optional<TrainingState> state = acquire_folder({});
   restart_interval(sequence_number(origin_.resumed_epoch, true));
   return state;
 }
 
 std::optional<TrainingState> RunSnapshots::begin_together(const LoadedData& data, const RankShare& share,
-                                                          RankSteps& steps, const NeededUsers& needed) {
+                                                          RankSteps& steps, const NeededRows& needed) {
   place_ = steps.rank();
   ranks_ = steps.ranks();
   origin_.data = describe_training_data(
       train_, data.validation.facts().entries(),
-      sum_over_ranks(steps, digest_of_users(share.by_user, share.validation, share.user_numbers, pool_)));
+      sum_over_ranks(steps, digest_of_users(share.by_user.view(), share.validation, share.user_numbers, pool_)));
   std::optional<TrainingState> state;
-  run_on_first_worker(steps, [&] { state = acquire_folder(needed.has_value()); });
+  run_on_first_worker(steps, [&] { state = acquire_folder(needed); });
   origin_ = parse_origin(steps.text_of_first(encode_origin({.snapshots = origin_}))).snapshots;
   broadcast_state(0, origin_.resumed_from, needed, state, steps);
   return state;
 }
 
-void RunSnapshots::broadcast_state(Rank root, const std::string& name, const NeededUsers& needed,
+void RunSnapshots::broadcast_state(Rank root, const std::string& name, const NeededRows& needed,
                                    std::optional<TrainingState>& state, RankSteps& steps) {
   std::string record = state ? encode_course(state->course) : "";
   broadcast_list(steps, root, record);
   auto course = parse_course(record);
-  if (course && !state) state.emplace(*std::move(course), train_, options_, needed.has_value(), partitioned_side_);
+  if (course && !state) state.emplace(*std::move(course), train_, options_, partial_sides(needed));
   find_writers(steps);
-  if (state) {
-    const auto broadcast_whole = [&](Side side) {
-      broadcast_state_rows(steps, root, *state, side, {0, state->of(side).factors.rows()});
-    };
-    broadcast_whole(other_side(partitioned_side_));
-    needed ? distribute_users(root, name, *needed, *state, steps) : broadcast_whole(partitioned_side_);
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    if (!state) break;
+    const auto& rows = needed.at(static_cast<std::size_t>(side));
+    rows ? distribute_rows(root, name, side, *rows, *state, steps)
+         : broadcast_state_rows(steps, root, *state, side, {0, state->of(side).factors.rows()});
   }
   restart_interval(sequence_number(state ? state->course.epoch : 0, true));
 }
 
-/// Gives each worker the user rows that it needs. If `root` is 0 and all workers share the checkpoint directory, each
-/// reads its own rows. Otherwise `root` sends all rows, and each worker keeps its own.
-void RunSnapshots::distribute_users(Rank root, const std::string& name, std::span<const RowRange> needed,
-                                    TrainingState& state, RankSteps& steps) {
+/// Gives each worker the rows of `side` that it needs. If `root` is 0 and all workers share the checkpoint directory,
+/// each reads its own rows. Otherwise `root` sends all rows, and each worker keeps its own.
+void RunSnapshots::distribute_rows(Rank root, const std::string& name, Side side, std::span<const RowRange> needed,
+                                   TrainingState& state, RankSteps& steps) {
   const bool do_all_read = do_all_write_ && root == 0;
   Snapshot snapshot;
   steps.work_together([&] {
     if (do_all_read || steps.rank() == root) snapshot = read_snapshot(find_snapshot(folder(), name).path);
-    if (do_all_read) load_state_rows(snapshot, partitioned_side_, needed, state, pool_);
+    if (do_all_read) load_state_rows(snapshot, side, needed, state, pool_);
   });
   if (do_all_read) return;
-  for (const RowRange batch : cut_batches(state.of(partitioned_side_).factors.rows(), options_.rank * sizeof(float))) {
+  for (const RowRange batch : cut_batches(state.of(side).factors.rows(), options_.rank * sizeof(float))) {
     const auto all = std::span(&batch, 1);
     steps.work_together([&] {
-      steps.rank() == root ? load_state_rows(snapshot, partitioned_side_, all, state, pool_)
-                           : allocate_state_rows(state.of(partitioned_side_), all);
+      steps.rank() == root ? load_state_rows(snapshot, side, all, state, pool_)
+                           : allocate_state_rows(state.of(side), all);
     });
-    broadcast_state_rows(steps, root, state, partitioned_side_, batch);
+    broadcast_state_rows(steps, root, state, side, batch);
     for (const RowRange rows : rows_without(all, needed)) {
-      state.of(partitioned_side_).factors.release(rows);
-      state.of(partitioned_side_).best.release(rows);
+      state.of(side).factors.release(rows);
+      state.of(side).best.release(rows);
     }
   }
 }
@@ -205,7 +209,7 @@ std::string RunSnapshots::prepare_rollback(const std::string& name) {
   }
 }
 
-TrainingState RunSnapshots::roll_back_together(const Roster& roster, RankSteps& steps, const NeededUsers& needed) {
+TrainingState RunSnapshots::roll_back_together(const Roster& roster, RankSteps& steps, const NeededRows& needed) {
   {
     const std::scoped_lock lock(mutex_);
     // The rollback's checkpoint needs no more protection, because no checkpoint is removed before it has become the
@@ -218,7 +222,7 @@ TrainingState RunSnapshots::roll_back_together(const Roster& roster, RankSteps& 
   for (Rank reader = 0; reader < steps.ranks(); ++reader) {
     std::optional<TrainingState> state;
     steps.work_together([&] {
-      if (steps.rank() == reader) state = try_load_state(roster.snapshot, needed.has_value());
+      if (steps.rank() == reader) state = try_load_state(roster.snapshot, needed);
     });
     if (sum_over_ranks(steps, state ? 1 : 0) == 0) continue;
     steps.work_together([&] {
@@ -233,12 +237,12 @@ TrainingState RunSnapshots::roll_back_together(const Roster& roster, RankSteps& 
                             "checkpoint " + roster.snapshot));
 }
 
-std::optional<TrainingState> RunSnapshots::try_load_state(const std::string& name, bool is_partitioned) const {
+std::optional<TrainingState> RunSnapshots::try_load_state(const std::string& name, const NeededRows& needed) const {
   try {
     std::optional<TrainingState> state;
     const Snapshot snapshot = read_snapshot(find_snapshot(folder(), name).path);
     require_same_run(snapshot);
-    load_snapshot(snapshot, allocate_state(snapshot, is_partitioned, state), pool_);
+    load_snapshot(snapshot, allocate_state(snapshot, needed, state), pool_);
     return state;
   } catch (const Error& error) {
     log_.warn(fmt::format("rank {} cannot read the checkpoint for the rollback: {}", rank_, error.what()));
@@ -257,18 +261,18 @@ void RunSnapshots::set_newer_aside(const std::string& name) const {
   }
 }
 
-std::optional<TrainingState> RunSnapshots::last_state(std::span<const RowRange> users) const {
+std::optional<TrainingState> RunSnapshots::last_state(Side side, std::span<const RowRange> rows) const {
   std::optional<TrainingState> state;
   const auto targets_of = [&](const Snapshot& snapshot) {
     require_same_run(snapshot);
-    return allocate_state(snapshot, true, state);
+    return allocate_state(snapshot, {std::vector<RowRange>(), std::vector<RowRange>()}, state);
   };
   try {
     ThreadPool alone(1);
     const std::optional<Snapshot> restored = restore_snapshot(folder(), targets_of, alone, log_);
     if (!restored || !state) return std::nullopt;
-    state->of(partitioned_side_).best = {};
-    load_state_rows(*restored, partitioned_side_, users, *state, alone);
+    state->of(side).best = {};
+    load_state_rows(*restored, side, rows, *state, alone);
     return state;
   } catch (const Error& error) {
     log_.warn(fmt::format("cannot restore the lost rows from a checkpoint: {}", error.what()));

@@ -35,6 +35,7 @@
 #include "cluster/run/ranked_training.hpp"
 #include "cluster/run/sizing/layout.hpp"
 #include "cluster/run/sizing/rank_memory.hpp"
+#include "cluster/run/spread_model.hpp"
 #include "cluster/run/too_few_workers.hpp"
 #include "cluster/start/job_data.hpp"
 #include "cluster/start/settled_run.hpp"
@@ -48,7 +49,6 @@
 #include "model/versions/succession.hpp"
 #include "run/finishing.hpp"
 #include "run/run_checks.hpp"
-#include "train/lost_rows.hpp"
 #include "train/salvage.hpp"
 
 namespace concerto {
@@ -79,16 +79,15 @@ TrainResult train_jointly(RankSteps& steps, const data::Team& team, Engine& engi
     const PeerWait waiting;
     steps.all_gather(parts.buffer, parts.blocks);
   };
+  trainer.connect({team, [&](Transfer& transfer) {
+                     (void)team.any(false);
+                     const PeerWait waiting;
+                     steps.exchange(transfer.pieces());
+                   }});
   exchange(trainer.facts());
   trainer.take_facts();
   for (std::uint32_t epoch = trainer.tie({});; ++epoch) {
-    for (const Side side : {Side::kItems, Side::kUsers}) {
-      const StepId step{epoch, side, 0};
-      trainer.begin_sweep(epoch, side);
-      trainer.run_step(step);
-      exchange(trainer.rows(step));
-      trainer.install(step);
-    }
+    for (const Side side : {Side::kItems, Side::kUsers}) trainer.sweep_now(epoch, side);
     trainer.measure(epoch, stop.stop_requested());
     exchange(trainer.sums());
     if (!trainer.decide(epoch) || epoch == options.epochs) break;
@@ -187,9 +186,8 @@ class WorkerStart : public RunDriver {
     trial.config.replication.leases_between_epochs = true;
     trial.resolve_defaults_from_data(train, Log());
     replication.leases_between_epochs =
-        trial.options.traits().solves_rows && job_layout(trial.config, trial.options, train.lengths(Side::kUsers),
-                                                         train.lengths(Side::kItems), founders_, false)
-                                                  .is_partitioned;
+        trial.options.traits().solves_rows &&
+        job_layout(trial.config, trial.options, JobShape(train), founders_).is_partitioned;
   }
 
   void require_memory() override {
@@ -451,39 +449,6 @@ void create_output_directories(const OutputConfig& output, const std::string& pa
   }
 }
 
-/// Assigns each block of a partitioned matrix to a worker that holds it, preferably its owner. Returns the number of
-/// blocks that no worker holds, which keep their owners.
-std::size_t locate_rows(RankSteps& steps, std::span<const RowRange> held, TableShards& shards) {
-  std::vector<std::byte> mine;
-  mine.reserve(shards.blocks.size());
-  for (const RowRange rows : shards.blocks) mine.push_back(has_rows(held, rows) ? std::byte{1} : std::byte{0});
-  const std::vector<std::string> holdings = gather_messages(steps, mine);
-  std::size_t lost = 0;
-  for (std::size_t b = 0; b < shards.blocks.size(); ++b) {
-    const auto holds = [b](const std::string& of_worker) { return of_worker.at(b) != 0; };
-    if (holds(holdings[shards.owners[b]])) continue;
-    const auto holder = std::ranges::find_if(holdings, holds);
-    if (holder == holdings.end()) {
-      ++lost;
-    } else {
-      shards.owners[b] = static_cast<Rank>(holder - holdings.begin());
-    }
-  }
-  return lost;
-}
-
-/// Gives every worker all item factors, if the items are partitioned.
-void gather_items(Model& model, const TableShards& items, const data::Team& team) {
-  const RowReader read = std::exchange(model.read_items, {});
-  if (!read) return;
-  model.items = FactorTable(model.items.shape());
-  for (std::size_t b = 0; b < items.blocks.size(); ++b) {
-    const RowRange rows = items.blocks[b];
-    if (items.owners[b] == team.index()) model.items.copy_rows(read(rows), {0, rows.size()}, rows.begin);
-  }
-  all_reduce_rows(model.items, team);
-}
-
 /// Returns the path of the lock that a survivor of a failed job needs to save a model.
 std::string survivor_lock_path(const Config& config) {
   const std::string partial = partial_path(config.output.model).string();
@@ -535,10 +500,6 @@ class WorkerDriver final : public WorkerStart {
   [[nodiscard]] bool has_begun() const noexcept { return has_begun_; }
 
   void train() override {
-    if (job_.rank == 0 && run_.config.replication.precision == "int8" && training().is_partitioned() &&
-        run_.options.traits().solves_rows) {
-      run_.log.warn("replication.precision has no effect, because this job is partitioned and sends exact sums");
-    }
     run_.cuts_short(nullptr);
     // This must be true both if the user sent the signal and if the launcher is ending a failed run, because a worker
     // cannot tell the two apart.
@@ -672,36 +633,27 @@ class WorkerDriver final : public WorkerStart {
     std::filesystem::remove(survivor_lock_path(run_.config), ignored);  // The predecessor may still hold it.
   }
 
-  /// Replaces the partitioned matrix of the model by a reader, which returns the rows that this worker holds and solves
-  /// the others on demand. Does that only once.
-  void read_partitioned_rows_on_demand() {
-    Model& model = run_.model;
-    const Side side = training().partitioned_side();
-    if (!training().is_partitioned() || held_rows_) return;
-    const bool is_users = side == Side::kUsers;
-    FactorTable& table = is_users ? model.users : model.items;
-    held_rows_ = table.held();
+  /// Takes the partitioned matrices out of the model, which then reads them on demand. Does that only once.
+  SpreadModel& spread_model() {
+    if (spread_) return *spread_;
     TrainOptions options = run_.options;
-    options.objective = model.objective;
-    FactorTable own = std::exchange(table, FactorTable::partial(table.shape()));
-    (is_users ? model.read_users : model.read_items) = make_completing_reader(
-        run_.engine.backend(), run_.data->train, options, side, std::move(own), is_users ? model.items : model.users);
+    options.objective = run_.model.objective;
+    return spread_.emplace(run_.model,
+                           LostRowProblem{run_.engine.backend(), run_.data->train, options, training().home_side()},
+                           training().trainer().result_mirrors());
   }
 
   /// Gives `run_.model` the factors from the end of training, and decides which worker finishes and writes which rows.
   void assemble_model(RankSteps& steps) {
-    const Side side = training().partitioned_side();
-    read_partitioned_rows_on_demand();
-    plan_ = training().trainer().model_plan();
-    TableShards& spread = side == Side::kUsers ? plan_.users : plan_.items;
-    if (const std::size_t lost = held_rows_ ? locate_rows(steps, *held_rows_, spread) : 0; lost > 0) {
-      run_.first_log().warn(
-          fmt::format("{} of {} blocks of {} were lost after training, and are recomputed from the {} factors and "
-                      "the interactions",
-                      lost, spread.blocks.size(), side_name(side), side == Side::kUsers ? "item" : "user"));
-    }
+    plan_ = training().trainer().plan();
     training().release_share();
     steps.work_as_team([&](const data::Team& team) {
+      if (const std::size_t lost = spread_model().locate(plan_, team); lost > 0) {
+        run_.first_log().warn(
+            fmt::format("{} of {} blocks were lost after training, and are recomputed from the other "
+                        "factors and the interactions",
+                        lost, plan_.users.blocks.size() + plan_.items.blocks.size()));
+      }
       if (unfinished_) {
         run_.model = *unfinished_;
       } else if (finishing_alters_rows(run_) || (run_.model.read_items && !run_.config.output.publish_if.empty())) {
@@ -790,11 +742,6 @@ class WorkerDriver final : public WorkerStart {
     const WorkerInputs& inputs = training().inputs();
     monitor::JobWatch watch(job_.job, "");
     watch.catch_up(training().meeting_place().store());
-    Config rounded = inputs.config;
-    rounded.replication.precision = "int8";
-    const ShardedOptions layout =
-        job_layout(rounded, inputs.options, run_.data->train.lengths(Side::kUsers),
-                   run_.data->train.lengths(Side::kItems), facts.ranks, inputs.memory.lacks_memory, inputs.gpu_link);
     const Processors processors = processors_of_this_process();
     const double cores =
         std::min<double>(run_.engine.pool().size(), processors.quota.value_or(processors.present) / job_.local_size);
@@ -802,7 +749,7 @@ class WorkerDriver final : public WorkerStart {
         inputs.config, watch.with_history([](const monitor::JobHistory& history) { return history.state(); }),
         {.has_network = job_.local_size < facts.ranks || !inputs.config.cluster.channel_reached_at.empty(),
          .is_partitioned = facts.is_partitioned,
-         .can_send_changes = !layout.is_partitioned && (layout.only_concludes || facts.collectives != "nccl"),
+         .can_send_changes = training().sends_mostly_rows() && facts.collectives != "nccl",
          .processor_load = busy_cores_ / cores});
   }
 
@@ -847,7 +794,7 @@ class WorkerDriver final : public WorkerStart {
         epoch));
     if (!has_model_) salvage_model();
     if (unfinished_) run_.model = *std::move(unfinished_);
-    read_partitioned_rows_on_demand();
+    spread_model().complete_alone(run_.budget(1));
     run_.outcome.result.kept_epoch = epoch;
     if (finishing_alters_rows(run_)) load_items(run_.model);
     try {
@@ -863,7 +810,7 @@ class WorkerDriver final : public WorkerStart {
   }
 
   void salvage_model() {
-    const Side side = training().partitioned_side();
+    const Side side = training().home_side();
     Salvage salvage = training().salvage();
     if (salvage.remade_users > 0) {
       run_.log.info(
@@ -881,7 +828,7 @@ class WorkerDriver final : public WorkerStart {
   FileIdentity earlier_output_;
   FileIdentity earlier_partial_;
   double busy_cores_ = 0.0;  ///< The mean number of cores that this process used during training.
-  std::optional<std::vector<RowRange>> held_rows_;  ///< The rows of the partitioned matrix that this worker holds.
+  std::optional<SpreadModel> spread_;
   /// A copy of the trained model, if finishing may change the factors or gather the items. After a worker is lost, the
   /// conclusion starts from it again, because this worker may then own other users.
   std::optional<Model> unfinished_;

@@ -49,6 +49,7 @@ class RankSteps {
   /// one that was lost, and possibly those that gave up before for the same reason.
   void all_gather(std::span<std::byte> buffer, std::span<const GatherBlock> blocks);
   void broadcast(Rank root, std::span<std::byte> buffer);
+  void exchange(const Pieces& pieces) { wait(communicator_.exchange(next_tag(), pieces)); }
   /// As Communicator::all_to_all.
   void all_to_all(std::span<const std::byte> given, std::span<std::byte> received, std::span<const std::size_t> sizes);
   /// All get what the first gives.

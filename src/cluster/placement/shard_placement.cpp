@@ -72,8 +72,10 @@ std::vector<Rank> replay_member_changes(std::span<const PlacedBlock> blocks, std
   return owners;
 }
 
-TableShards cut_and_place(const RowLengths& lengths, Side side, const WorkModel& work, std::span<const Lineup> lineups,
-                          bool in_ranges, std::span<const RangeLeases> leases, ShardPlan& plan) {
+TableShards cut_and_place(const Placement& how, Side side, std::span<const Lineup> lineups,
+                          std::span<const RangeLeases> leases, ShardPlan& plan) {
+  const auto& [lengths, work, in_ranges] = how;
+  if (!in_ranges) leases = {};
   TableShards shards = split_into_blocks(lengths, work);
   if (lengths.rows == 0) return shards;
   std::vector<PlacedBlock> placed;
@@ -88,30 +90,18 @@ TableShards cut_and_place(const RowLengths& lengths, Side side, const WorkModel&
   return shards;
 }
 
-ShardPlan plan_both_matrices(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
-                             std::span<const Lineup> lineups, std::uint32_t rounds, bool users_in_ranges,
-                             std::span<const RangeLeases> leases) {
+}  // namespace
+
+ShardPlan plan_shards_after(const Placement& users, const Placement& items, std::span<const Lineup> lineups,
+                            std::uint32_t rounds, std::span<const RangeLeases> leases) {
   CONCERTO_CHECK(!lineups.empty() && !lineups.back().empty() && rounds > 0, "a run of no ranks or no rounds");
   ShardPlan plan;
   plan.ranks = static_cast<Rank>(lineups.back().size());
   plan.rounds = rounds;
   plan.moved.resize(lineups.size());
-  plan.users = cut_and_place(by_user, Side::kUsers, work, lineups, users_in_ranges, leases, plan);
-  plan.items = cut_and_place(by_item, Side::kItems, work, lineups, false, {}, plan);
+  plan.users = cut_and_place(users, Side::kUsers, lineups, leases, plan);
+  plan.items = cut_and_place(items, Side::kItems, lineups, leases, plan);
   return plan;
-}
-
-}  // namespace
-
-ShardPlan plan_shards_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
-                            std::span<const Lineup> lineups, std::uint32_t rounds) {
-  return plan_both_matrices(by_user, by_item, work, lineups, rounds, false, {});
-}
-
-ShardPlan plan_ranges_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
-                            std::span<const Lineup> lineups, std::uint32_t rounds,
-                            std::span<const RangeLeases> leases) {
-  return plan_both_matrices(by_user, by_item, work, lineups, rounds, true, leases);
 }
 
 }  // namespace concerto

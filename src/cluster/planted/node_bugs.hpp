@@ -25,7 +25,7 @@ enum class NodeBug : std::uint8_t {
   kForgetBestEpoch,          ///< The best epoch's blocks do not move with the others.
   kNoNewCopies,              ///< Replicas are not recreated after a recovery.
   kTrustUndecidedEpoch,      ///< SGD continues from blocks of an epoch that was not completed.
-  kForgetOlderItems,         ///< The items needed to recompute lost users are replaced by newer ones.
+  kSolveBeforeTotals,        ///< Rows are solved before the Gram matrix of the other side has arrived.
   /// A new pass over a tile of items begins before the results of the previous pass are installed.
   kIgnoreRoundsInFlight,
   kKeepReplacedUsers,  ///< Partitioned user factors of the last epoch are solved again although newer ones exist.

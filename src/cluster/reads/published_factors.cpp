@@ -90,8 +90,8 @@ std::shared_ptr<const PublishedFactors::Epoch> PublishedFactors::copy_own_blocks
   const auto made = std::make_shared<Epoch>(Epoch{stamp_});
   std::vector<BlockRows> layout;
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    const TableShards& shards = trainer.plan().of(trainer.model_side(side));
-    const FactorTable& table = trainer.own_host_rows(trainer.model_side(side));
+    const TableShards& shards = trainer.plan().of(side);
+    const FactorTable& table = trainer.own_host_rows(side);
     made->width = table.rank() + (table.shape().biases ? 1 : 0);
     for (std::size_t b = 0; b < shards.blocks.size(); ++b) {
       const RowRange rows = shards.blocks[b];

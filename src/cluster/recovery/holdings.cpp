@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/system/pages.hpp"
+#include "train/row_store.hpp"
 
 namespace concerto {
 
@@ -58,6 +59,18 @@ void Holdings::load(const EpochBlock& block, FactorTable& table, std::span<float
     if (!rates.empty()) rates[r] = *from;
     ++from;
   }
+}
+
+FactorTable Holdings::copy_of(const EpochBlock& block) const {
+  const Slice& slice = held_.at(block);
+  FactorTable table({rows_of(block).size(), static_cast<std::uint32_t>(rank_), has_biases_});
+  std::vector<float> rates(has_rates_ ? table.rows() : 0);
+  unpack_rows(slice.values->data() + slice.offset, {0, table.rows()}, table, rates);
+  return table;
+}
+
+void Holdings::relabel(const EpochBlock& block, std::uint32_t epoch) {
+  if (has(block)) held_[{block.side, block.block, epoch}] = held_.at(block);
 }
 
 BlockParcel Holdings::pack(std::vector<EpochBlock> blocks) {

@@ -45,6 +45,10 @@ class Holdings {
   BlockParcel save(std::vector<EpochBlock> blocks, const FactorTable& table, std::span<const float> rates);
   /// Copies a stored block into its rows of `table`, and into `rates` unless that is empty.
   void load(const EpochBlock& block, FactorTable& table, std::span<float> rates) const;
+  /// Returns the factors and biases of a stored block.
+  [[nodiscard]] FactorTable copy_of(const EpochBlock& block) const;
+  /// If `block` is stored, lets it also stand for its version of `epoch`.
+  void relabel(const EpochBlock& block, std::uint32_t epoch);
 
   /// Returns a copy of `blocks`, which must all be stored.
   [[nodiscard]] BlockParcel pack(std::vector<EpochBlock> blocks);

@@ -60,13 +60,15 @@ class Reconciler {
     const std::string progress = gather_messages(steps_, std::as_bytes(std::span(mine)))[plan_.leader];
     trainer_->take_facts(progress);
 
-    // Only SGD restores users from a checkpoint. With ALS, solving them from the current items gets closer to the lost
-    // rows than older rows would.
-    if (options_->layout.schedule == ScheduleKind::kRotating) {
-      facts.blocks_restored += recreate_missing_blocks([&] { restore_from_snapshot(); });
+    // Only SGD restores older rows. With ALS, solving them from the current ones gets closer to the lost rows.
+    if (options_->layout.kind == RecoveryLayout::Kind::kRotating) {
+      facts.blocks_restored += recreate_missing_blocks([&] { steps_.work_together([&] { take_older_replicas(); }); });
+      facts.blocks_restored += recreate_missing_blocks([&] { steps_.work_together([&] { restore_from_snapshot(); }); });
     }
-    facts.blocks_recomputed += recreate_missing_blocks([&] { solve_from_items(); });
-    CONCERTO_CHECK(plan_.missing.empty(), "users are missing that their owners have solved");
+    facts.blocks_recomputed += recreate_missing_blocks([&] {
+      steps_.work_as_team([&](const data::Team& team) { trainer_->recompute(plan_.missing, options_->layout, team); });
+    });
+    CONCERTO_CHECK(plan_.missing.empty(), "blocks are missing that their owners have solved");
 
     // All workers have the blocks that they need, since each round of transfers ends with a barrier. No worker returns
     // until all have dropped their other blocks.
@@ -130,13 +132,23 @@ class Reconciler {
   std::uint32_t recreate_missing_blocks(const std::function<void()>& make) {
     const std::size_t before = plan_.missing.size();
     if (before == 0) return 0;
-    steps_.work_together(make);
+    make();
     plan_and_transfer();
     return static_cast<std::uint32_t>(before - plan_.missing.size());
   }
 
-  /// Restores lost user blocks from a checkpoint, but only if they will be trained further. In a final result, old user
-  /// factors would not match the item factors.
+  /// GPUs send replicas only in some epochs. Like those of a checkpoint, they serve only if they are trained further.
+  void take_older_replicas() {
+    Holdings& holdings = trainer_->holdings();
+    for (const auto& [lost, owner] : plan_.missing) {
+      if (plan_.standing.phase != Standing::Phase::kTraining || lost.epoch != plan_.standing.epoch) continue;
+      for (std::uint32_t epoch = lost.epoch; epoch-- > 1 && !holdings.has(lost);)
+        holdings.relabel({lost.side, lost.block, epoch}, lost.epoch);
+    }
+  }
+
+  /// Restores lost blocks from a checkpoint, but only if they will be trained further. In a final result, old factors
+  /// would not match those of the other side.
   void restore_from_snapshot() {
     if (own_position() != 0 || !options_->read_snapshot || plan_.standing.phase != Standing::Phase::kTraining) return;
     std::vector<EpochBlock> blocks;
@@ -144,23 +156,15 @@ class Reconciler {
     for (const RecoveryPlan::Missing& missing : plan_.missing) {
       if (missing.block.epoch != plan_.standing.epoch) continue;
       blocks.push_back(missing.block);
-      add_rows(rows, trainer_->plan().users.blocks[missing.block.block]);
+      add_rows(rows, trainer_->plan().of(options_->layout.home).blocks[missing.block.block]);
     }
-    std::optional<TrainingState> state = options_->read_snapshot(rows);
+    std::optional<TrainingState> state = options_->read_snapshot(options_->layout.home, rows);
     if (!state) return;
-    TableState& read = state->of(options_->sharding.partitioned_side());
+    TableState& read = state->of(options_->layout.home);
     for (const EpochBlock& block : blocks) {
       trainer_->holdings().save({block}, read.factors, read.rates);
-      read.factors.release(trainer_->plan().users.blocks[block.block]);
+      read.factors.release(trainer_->plan().of(options_->layout.home).blocks[block.block]);
     }
-  }
-
-  void solve_from_items() {
-    std::vector<EpochBlock> own;
-    for (const RecoveryPlan::Missing& missing : plan_.missing) {
-      if (missing.owner == own_position()) own.push_back(missing.block);
-    }
-    trainer_->recompute(own);
   }
 
   ShardedTrainer* trainer_;

@@ -24,24 +24,17 @@ class RecoveryPlanner {
 
   std::optional<RecoveryPlan> plan() && {
     choose_clocks();
-    for (std::uint32_t b = 0; b < plan_.user_clocks.size(); ++b) {
-      const std::vector<Rank> holders = holders_of_users(b);
-      const std::set<std::uint32_t> newest{plan_.user_clocks[b]};
-      const bool keeps_best = layout_->keeps_best_users || planted(NodeBug::kKeepReplacedUsers);
-      for (const std::uint32_t epoch : keeps_best ? with_best_epoch(newest) : newest) {
-        const EpochBlock users{Side::kUsers, b, epoch};
-        if (!plan_block_transfers(users, holders)) plan_.missing.push_back({users, holders.front()});
-      }
-    }
-    for (std::uint32_t b = 0; b < plan_.item_clocks.size(); ++b) {
-      std::set<std::uint32_t> epochs = with_best_epoch({plan_.item_clocks[b]});
-      // Keep the item factors of the last completed epoch, because user factors that are lost now or during the next
-      // epoch are solved from them.
-      if (is_training() && plan_.standing.are_users_apart && !planted(NodeBug::kForgetOlderItems)) {
-        epochs.insert(plan_.standing.epoch);
-      }
-      for (const std::uint32_t epoch : epochs) {
-        if (!plan_block_transfers({Side::kItems, b, epoch}, layout_->staying)) return std::nullopt;
+    for (const Side side : {Side::kUsers, Side::kItems}) {
+      const bool can_be_solved = side == layout_->home || is_mirrored();
+      const bool keeps_best = !can_be_solved || layout_->keeps_best || planted(NodeBug::kKeepReplacedUsers);
+      for (std::uint32_t b = 0; b < clocks(side).size(); ++b) {
+        const std::vector<Rank> holders = holders_of(side, b);
+        const std::set<std::uint32_t> newest{clocks(side)[b]};
+        for (const std::uint32_t epoch : keeps_best ? with_best_epoch(newest) : newest) {
+          if (plan_block_transfers({side, b, epoch}, holders)) continue;
+          if (!can_be_solved) return std::nullopt;
+          plan_.missing.push_back({{side, b, epoch}, holders.front()});
+        }
       }
     }
     for (auto& [pair, blocks] : transfers_) plan_.transfers.push_back({pair.first, pair.second, std::move(blocks)});
@@ -50,6 +43,10 @@ class RecoveryPlanner {
 
  private:
   [[nodiscard]] bool is_training() const { return plan_.standing.phase == Standing::Phase::kTraining; }
+  [[nodiscard]] bool is_mirrored() const { return layout_->kind == RecoveryLayout::Kind::kMirrored; }
+  [[nodiscard]] std::vector<std::uint32_t>& clocks(Side side) {
+    return plan_.clocks.at(static_cast<std::size_t>(side));
+  }
   [[nodiscard]] bool holds(Rank place, const EpochBlock& block) const {
     return std::ranges::binary_search(members_[place].blocks, block);
   }
@@ -65,22 +62,15 @@ class RecoveryPlanner {
 
   void choose_clocks() {
     const std::uint32_t base = is_training() ? plan_.standing.epoch : plan_.standing.best_epoch;
-    plan_.user_clocks.assign(layout_->user_owners.size(), base);
-    plan_.item_clocks.assign(layout_->item_blocks, base);
+    for (const Side side : {Side::kUsers, Side::kItems}) clocks(side).assign(layout_->owners_of(side).size(), base);
     // An SGD step changes both matrices, so training cannot resume from a partial epoch.
     const bool is_all_or_nothing =
-        layout_->schedule == ScheduleKind::kRotating && !planted(NodeBug::kTrustUndecidedEpoch);
-    if (!is_training() || is_all_or_nothing) return;
-    for (std::uint32_t b = 0; b < plan_.item_clocks.size(); ++b) {
-      if (is_held({Side::kItems, b, base + 1})) ++plan_.item_clocks[b];
-    }
-    const bool are_users_first = layout_->first_side == Side::kUsers && !planted(NodeBug::kAssumeItemsFirst);
-    if ((!are_users_first && std::ranges::count(plan_.item_clocks, base) > 0) || planted(NodeBug::kRedoHalfSweep))
-      return;
-    const bool is_sweep_over = are_users_first && std::ranges::count(plan_.item_clocks, base + 1) > 0;
-    for (std::uint32_t b = 0; b < plan_.user_clocks.size(); ++b) {
-      if (is_sweep_over || is_held({Side::kUsers, b, base + 1}) || !is_held({Side::kUsers, b, base}))
-        ++plan_.user_clocks[b];
+        layout_->kind == RecoveryLayout::Kind::kRotating && !planted(NodeBug::kTrustUndecidedEpoch);
+    if (!is_training() || is_all_or_nothing || (is_mirrored() && base == 0 && layout_->draws_start)) return;
+    for (const Side side : {Side::kItems, Side::kUsers}) {
+      for (std::uint32_t b = 0; b < clocks(side).size(); ++b) clocks(side)[b] += is_held({side, b, base + 1}) ? 1 : 0;
+      // Users that were solved from items of which some are lost do not belong to the run.
+      if ((!is_mirrored() && std::ranges::count(clocks(side), base) > 0) || planted(NodeBug::kRedoHalfSweep)) return;
     }
   }
 
@@ -89,12 +79,11 @@ class RecoveryPlanner {
     return epochs;
   }
 
-  /// Returns the members that must hold a user block. If only owners have up-to-date user factors, the owner comes
-  /// first.
-  [[nodiscard]] std::vector<Rank> holders_of_users(std::uint32_t block) const {
+  /// Returns the members that must hold a block. If it is current only on its owner, the owner comes first.
+  [[nodiscard]] std::vector<Rank> holders_of(Side side, std::uint32_t block) const {
     const std::vector<Rank>& staying = layout_->staying;
-    if (!plan_.standing.are_users_apart) return staying;
-    const Rank owner = layout_->user_owners[block];
+    if (!is_mirrored() && (side != layout_->home || !plan_.standing.is_home_apart)) return staying;
+    const Rank owner = layout_->owners_of(side)[block];
     std::vector<Rank> holders{staying[owner]};
     if (planted(NodeBug::kNoNewCopies)) return holders;
     for (const Rank distance : layout_->successors) holders.push_back(staying[(owner + distance) % staying.size()]);
@@ -122,7 +111,7 @@ class RecoveryPlanner {
 
 constexpr auto kInventoryCodec = make_codec<Inventory, RecordFormat::kBinary32>([](auto& fields, auto& inventory) {
   fields.each(inventory.standing, [&](auto& standing) {
-    fields(standing.phase, standing.epoch, standing.best_epoch, standing.are_users_apart);
+    fields(standing.phase, standing.epoch, standing.best_epoch, standing.is_home_apart);
     fields.require(standing.phase <= Standing::Phase::kOver && standing.best_epoch <= standing.epoch);
   });
   fields.each(inventory.blocks, [&](auto& held) {

@@ -1,11 +1,13 @@
 // Plans where synchronous training resumes after a membership change, and which worker sends which blocks to which. The
 // plan is a pure function of what the members hold, so every member computes the same one.
 //
-// A block is written once per epoch, so the epoch identifies its version. Two rules keep this true and allow a recovery
+// A block is written once per epoch, so the epoch identifies its version. With mirrors, a block has a single holder,
+// and carries the number of an epoch as soon as that may have changed it. Two rules keep this true and allow a recovery
 // to be interrupted at any point. No worker drops a version until all workers have what the plan gives them. No worker
 // runs a step until all workers have dropped what the plan does not list.
 #pragma once
 
+#include <array>
 #include <compare>
 #include <cstddef>
 #include <cstdint>
@@ -15,8 +17,6 @@
 #include <vector>
 
 #include "concerto/base/ids.hpp"
-
-#include "cluster/sync/node.hpp"
 
 namespace concerto {
 
@@ -39,7 +39,7 @@ struct Standing {
   Phase phase = Phase::kTraining;
   std::uint32_t epoch = 0;       ///< The number of completed epochs.
   std::uint32_t best_epoch = 0;  ///< The epoch whose factors are kept for the result, or 0 if there is none.
-  bool are_users_apart = false;
+  bool is_home_apart = false;    ///< Whether SGD has left the rows of the home side current only on their owners.
   // NOLINTNEXTLINE(modernize-use-nullptr,readability-implicit-bool-conversion): as above
   friend auto operator<=>(const Standing&, const Standing&) = default;
 };
@@ -61,16 +61,27 @@ struct Inventory {
 
 /// Describes which member must hold which blocks after the recovery.
 struct RecoveryLayout {
-  ScheduleKind schedule = ScheduleKind::kAlternating;
+  enum class Kind : std::uint8_t {
+    kReplicated,  ///< Every member holds every block.
+    kMirrored,    ///< Only its owner holds a block.
+    kRotating,    ///< SGD. Owners and their successors hold the home side, and every member the other.
+  };
+  Kind kind = Kind::kReplicated;
+  Side home = Side::kUsers;
   std::vector<Rank> staying;  ///< The positions of the members that continue training.
-  std::uint32_t item_blocks = 0;
-  std::vector<Rank> user_owners;  ///< The owner of each user block, as an index into `staying`.
+  /// By side, the owner of each block, as an index into `staying`.
+  std::array<std::vector<Rank>, 2> owners;
   /// The members that hold an owner's replicas, as offsets from the owner's index in `staying`, which wrap around.
   std::vector<Rank> successors;
-  /// Whether the user blocks of `Standing::best_epoch` must be kept. If false, that epoch is always the last one, and
-  /// newer user blocks replace its blocks.
-  bool keeps_best_users = true;
-  Side first_side = Side::kItems;  ///< See NodeOptions.
+  /// Whether partitioned blocks of `Standing::best_epoch` must be kept. If false, that epoch is always the last one,
+  /// and newer blocks replace its blocks.
+  bool keeps_best = true;
+  /// Whether the initial factors can be drawn again. With mirrors, the first epoch then starts over from them.
+  bool draws_start = true;
+
+  [[nodiscard]] const std::vector<Rank>& owners_of(Side side) const {
+    return owners.at(static_cast<std::size_t>(side));
+  }
 };
 
 /// The result of `plan_recovery`. Members are identified by their positions in the membership view.
@@ -80,18 +91,16 @@ struct RecoveryPlan {
     Rank to = 0;
     std::vector<EpochBlock> blocks;
   };
-  /// A user block that no member holds. After the transfers, the block's owner has the item factors that are needed to
-  /// recompute it.
+  /// A block that no member holds. Its owner recomputes it after the transfers.
   struct Missing {
     EpochBlock block;
     Rank owner = 0;
   };
   Rank leader = 0;  ///< The member whose training history all members adopt.
   Standing standing;
-  /// For each block, the epoch of the version that training resumes from. A block that is ahead of `standing` is not
-  /// solved again.
-  std::vector<std::uint32_t> user_clocks;
-  std::vector<std::uint32_t> item_clocks;
+  /// By side and block, the epoch of the version that training resumes from. A replicated block that is ahead of
+  /// `standing` is not solved again.
+  std::array<std::vector<std::uint32_t>, 2> clocks;
   /// The versions that each member needs, in ascending order. It may drop all others.
   std::vector<std::vector<EpochBlock>> needs;
   std::vector<Transfer> transfers;  ///< At most one for each pair of sender and receiver.

@@ -34,9 +34,9 @@ Standing Training::recovery_status() const {
   static_assert(static_cast<StandingPhase>(Phase::kTraining) == StandingPhase::kTraining &&
                 static_cast<StandingPhase>(Phase::kUnmeasured) == StandingPhase::kUnmeasured &&
                 static_cast<StandingPhase>(Phase::kOver) == StandingPhase::kOver);
-  if (phase_ == Phase::kUnmeasured) return {StandingPhase::kUnmeasured, kept_.epoch, kept_.epoch, run_.are_users_apart};
+  if (phase_ == Phase::kUnmeasured) return {StandingPhase::kUnmeasured, kept_.epoch, kept_.epoch, run_.is_home_apart};
   return {next_epoch() > run_.options.epochs ? StandingPhase::kOver : StandingPhase::kTraining, course_.epoch,
-          kept_.epoch, run_.are_users_apart};
+          kept_.epoch, run_.is_home_apart};
 }
 
 std::string Training::encode_progress() const {
@@ -80,18 +80,19 @@ void Training::abandon_epoch() {
   if (!is_epoch_complete_) start_->roll_back();
   const bool sets_aside = is_epoch_complete_ && kept_.epoch > 0 && !kept_.is_copied;
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    if (run_.is_partitioned(side)) continue;
-    run_.table(side).kept_clocks = start_->kept_clocks(side);
-    // Whether a recovery needs these blocks, because lost user factors are solved from them.
-    const bool is_held = is_epoch_complete_ && side == Side::kItems && run_.are_users_apart;
+    if (run_.has_mirrors()) continue;
+    if (!run_.is_partitioned(side)) run_.table(side).kept_clocks = start_->kept_clocks(side);
+    // SGD cannot go on from an epoch that is not decided, so a recovery needs the blocks from its start.
+    const bool is_held = is_epoch_complete_ && run_.is_home_apart;
     if (!sets_aside && !is_held) continue;
     TableState state = start_->read(side);
     for (std::uint32_t b = 0; is_held && b < start_->clocks(side).size(); ++b) {
       const EpochBlock block{side, b, start_->clocks(side)[b]};
-      if (block.epoch != kNoClock && !run_.holdings->has(block))
+      const bool is_current = !run_.is_apart(side) || run_.plan.of(side).owners[b] == run_.sharding.rank;
+      if (is_current && block.epoch != kNoClock && !run_.holdings->has(block))
         run_.holdings->save({block}, state.factors, state.rates);
     }
-    if (sets_aside) kept_.factors(side) = std::move(state.factors);
+    if (sets_aside && !run_.is_partitioned(side)) kept_.factors(side) = std::move(state.factors);
   }
   kept_.is_copied = kept_.is_copied || sets_aside;
   start_.reset();
@@ -100,7 +101,8 @@ void Training::abandon_epoch() {
 void Training::suspend() {
   if (is_suspended_) return;
   abandon_epoch();
-  run_.measured_gram.clear();
+  run_.users.known_gram.clear();
+  run_.items.known_gram.clear();
   run_.swept_loss = {};
   run_.loss_of_zeros.reset();
   suspend(Side::kUsers);
@@ -137,32 +139,26 @@ void Training::suspend(Side side) {
   kept_.factors(side) = {};
 }
 
-void Training::recompute_users(std::span<const EpochBlock> users) {
+void Training::recompute_home_blocks(std::span<const EpochBlock> blocks) {
   Holdings& holdings = *run_.holdings;
-  RowStore& items = run_.items.store;
-  RowStore& scratch = run_.users.store;
-  const bool are_users_first = run_.sharding.is_transposed && run_.options.traits().solves_rows;
-  std::vector<EpochBlock> ordered(users.begin(), users.end());
-  std::ranges::stable_sort(ordered, {}, &EpochBlock::epoch);
-  for (auto next = ordered.begin(); next != ordered.end();) {
-    const std::uint32_t epoch = next->epoch;
-    for (std::uint32_t b = 0; b < run_.items.clocks.size(); ++b) {
-      // If all workers hold the whole model, only the next version of an item block may be left.
-      std::uint32_t held = holdings.has({Side::kItems, b, epoch}) ? epoch : epoch + 1;
-      if (are_users_first && holdings.has({Side::kItems, b, epoch - 1})) held = epoch - 1;
-      holdings.load({Side::kItems, b, held}, items.factors(), items.rates());
-    }
-    items.upload();
-    const LostRowSolver solver(run_.backend, run_.data, run_.settled_options(), run_.model_side(Side::kUsers), items,
-                               run_.priors(Side::kUsers));
-    for (; next != ordered.end() && next->epoch == epoch; ++next) {
-      const auto rows = std::span(run_.plan.users.blocks).subspan(next->block, 1);
-      scratch.factors().hold(rows.front());
-      solver.solve(rows, scratch.factors());
-      solver.estimate_rates(rows, scratch.rates());
-      holdings.save({*next}, scratch.factors(), scratch.rates());
-      scratch.factors().release(rows.front());
-    }
+  const Side home = run_.sharding.home;
+  const Side side = other_side(home);
+  RowStore& fixed = run_.table(side).store;
+  RowStore& scratch = run_.home().store;
+  const std::uint32_t epoch = blocks.front().epoch;
+  for (std::uint32_t b = 0; b < run_.table(side).clocks.size(); ++b) {
+    // Within an epoch, only the next version of a block may be left.
+    holdings.load({side, b, holdings.has({side, b, epoch}) ? epoch : epoch + 1}, fixed.factors(), fixed.rates());
+  }
+  fixed.upload();
+  const LostRowSolver solver(run_.backend, run_.data, run_.settled_options(), home, fixed, run_.priors(home));
+  for (const EpochBlock& block : blocks) {
+    const auto rows = std::span(run_.plan.of(home).blocks).subspan(block.block, 1);
+    scratch.factors().hold(rows.front());
+    solver.solve(rows, scratch.factors());
+    solver.estimate_rates(rows, scratch.rates());
+    holdings.save({block}, scratch.factors(), scratch.rates());
+    scratch.factors().release(rows.front());
   }
 }
 
@@ -176,7 +172,7 @@ void Training::restore(const RecoveryPlan& plan, Rank place, Progress progress) 
   course_ = std::move(progress.course);
   update_epoch_limit();
   was_stopped_ = progress.was_stopped;
-  run_.are_users_apart = standing.are_users_apart;
+  run_.is_home_apart = standing.is_home_apart;
   kept_ = {};
   kept_.epoch = standing.best_epoch;
   kept_.score = course_.best_score;
@@ -184,8 +180,7 @@ void Training::restore(const RecoveryPlan& plan, Rank place, Progress progress) 
   kept_.is_copied = phase_ == Phase::kTraining && kept_.epoch > 0;
   stopped_early_ = should_stop_early();
   run_.holdings->drop([&](const EpochBlock& block) { return !std::ranges::binary_search(plan.needs[place], block); });
-  restore(Side::kUsers, plan.user_clocks);
-  restore(Side::kItems, plan.item_clocks);
+  for (const Side side : {Side::kUsers, Side::kItems}) restore(side, plan.clocks.at(static_cast<std::size_t>(side)));
   has_backend_kept_ = phase_ != Phase::kTraining;
   is_suspended_ = false;
 }
@@ -196,8 +191,7 @@ void Training::restore(Side side, std::span<const std::uint32_t> clocks) {
   FactorTable& table = mine.store.factors();
   const bool is_training = phase_ == Phase::kTraining;
   // Whether `holdings` keeps this side's blocks of completed epochs, for the next recovery.
-  const bool is_saved =
-      is_training && run_.are_users_apart && (side == Side::kItems || !run_.options.traits().solves_rows);
+  const bool is_saved = is_training && run_.is_home_apart;
   if (has_kept_copy(side)) kept_.factors(side) = run_.blank_table(side);
   mine.kept_clocks.assign(clocks.size(), kNoClock);
   for (std::uint32_t b = 0; b < clocks.size(); ++b) {
@@ -235,87 +229,114 @@ void Training::load_best_blocks(Side side) {
   }
 }
 
-void Training::collect_kept_users() {
-  TrainedTable& users = run_.users;
+void Training::collect_kept_rows() {
+  if (!run_.sharding.is_partitioned) return;
   run_.holdings->drop([this](const EpochBlock& block) { return block.epoch != kept_.epoch; });
-  load_best_blocks(Side::kUsers);
-  run_.holdings->drop([](const EpochBlock&) { return true; });
-  for (std::size_t b = 0; b < users.kept_clocks.size(); ++b) {
-    if (users.kept_clocks[b] != kept_.epoch) users.store.factors().release(users.shards->blocks[b]);
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    if (!run_.is_partitioned(side)) continue;
+    TrainedTable& mine = run_.table(side);
+    load_best_blocks(side);
+    for (std::size_t b = 0; b < mine.kept_clocks.size(); ++b) {
+      if (mine.kept_clocks[b] != kept_.epoch) mine.store.factors().release(mine.shards->blocks[b]);
+    }
   }
+  run_.holdings->drop([](const EpochBlock&) { return true; });
   release_freed_memory();
 }
 
 void Training::solve_final_users(Rank owner) {
-  const std::vector<RowRange> users = owned_rows(run_.plan.users, owner);
-  const LocalRows& numbers = run_.users.numbers;
-  const CompressedMatrix entries =
-      numbers.spread(run_.data.local_rows(run_.model_side(Side::kUsers), users), users, run_.plan.users.rows);
+  const Side side = run_.sharding.home;
+  TrainedTable& home = run_.home();
+  const std::vector<RowRange> own = owned_rows(*home.shards, owner);
+  const CompressedMatrix entries = home.numbers.spread(run_.data.local_rows(side, own), own, home.shards->rows);
   const auto ratings = run_.backend.load_ratings(entries.view());
-  const Buffer& items = run_.items.store.buffer();
   const auto sweep = run_.solver()->begin_sweep(
-      run_.backend, whole_fixed_side(run_.data, run_.model_side(Side::kItems), items), run_.options.epochs);
-  const FactorTable* const prior = run_.priors(Side::kUsers).priors_for(users, numbers);
-  for (const RowRange rows : users) {
-    sweep->solve({&run_.users.store.buffer(), ratings.get(), entries.view(), prior, 0.0, true},
-                 std::array{numbers.local(rows)});
+      run_.backend, whole_fixed_side(run_.data, other_side(side), run_.other(side).store.buffer()),
+      run_.options.epochs);
+  const FactorTable* const prior = run_.priors(side).priors_for(own, home.numbers);
+  for (const RowRange rows : own) {
+    sweep->solve({&home.store.buffer(), ratings.get(), entries.view(), prior, 0.0, true},
+                 std::array{home.numbers.local(rows)});
     if (run_.device != nullptr) run_.device->finish();
-    run_.users.read_solved(rows);
+    home.read_solved(rows);
   }
+}
+
+/// Keeps the own rows of the home side if they belong to the kept epoch and are final. The others can be solved again.
+/// Those of the other side are kept even if the next epoch has begun to change them.
+void Training::salvage_own_rows() {
+  const Side side = other_side(run_.sharding.home);
+  TrainedTable& other = run_.table(side);
+  other.kept_clocks = other.clocks_of(other.store.factors(), kept_.epoch);
+  for (std::uint32_t b = 0; b < other.clocks.size(); ++b) {
+    if (!run_.holdings->has({side, b, kept_.epoch})) run_.holdings->relabel({side, b, kept_.epoch + 1}, kept_.epoch);
+  }
+  collect_kept_rows();
+  if (needs_final_user_sweep()) run_.home().store.factors().release(run_.home().all_rows());
+}
+
+RowIndex Training::salvage_with_whole_side() {
+  const Side side = run_.sharding.home;
+  const bool is_partitioned = run_.sharding.is_partitioned;
+  TrainedTable& home = run_.home();
+  TrainedTable& other = run_.other(side);
+  FactorTable& table = home.store.factors();
+  if (is_suspended_) load_best_blocks(other_side(side));
+  if (is_suspended_) load_best_blocks(side);
+  collect_kept_rows();
+  other.store.upload();
+  const LostRowSolver lost(run_.backend, run_.data, run_.settled_options(), side, other.store, run_.priors(side));
+  // Find the blocks that the plan assigns to this worker but that it lacks. In asynchronous training, they may have
+  // moved to other owners.
+  std::vector<RowRange> lacking;
+  for (std::size_t b = 0; b < home.kept_clocks.size(); ++b) {
+    const bool is_own = home.shards->owners[b] == run_.sharding.rank;
+    if (is_own && home.kept_clocks[b] != kept_.epoch) add_rows(lacking, home.shards->blocks[b]);
+  }
+  for (const RowRange rows : lacking) table.hold(rows);
+  RowIndex remade = recomputed_users_ + lost.solve(lacking, table);
+  // The backend lacks these rows if it ran out of memory when this worker took over more of them. The factors on the
+  // host are then kept as they are.
+  const bool has_backend_rows = home.ratings != nullptr;
+  if (has_backend_rows) home.store.upload();
+  // This epoch's loss may not have been checked for divergence yet. The loss of this worker's own rows is enough for
+  // that.
+  double loss = 0.0;
+  for (const RowRange rows : has_backend_rows ? home.own : std::vector<RowRange>()) {
+    loss += run_.backend.entry_loss(*home.ratings, home.numbers.local(rows), home.store.buffer(), other.store.buffer(),
+                                    run_.objective);
+  }
+  const bool is_sound = run_.are_own_finite() && all_finite(other.store.factors(), other.all_rows()) &&
+                        loss <= highest_loss(run_.objective, values_, home.entries.entries());
+  if (!is_sound) throw diverged_error(run_.options, values_, kept_.epoch);
+  for (Rank owner = 0; owner < run_.sharding.ranks; ++owner) {
+    if (owner == run_.sharding.rank || !run_.is_apart(side)) {
+      if (has_backend_rows && needs_final_user_sweep()) solve_final_users(owner);
+    } else if (!is_partitioned) {
+      remade += lost.solve(owned_rows(*home.shards, owner), table);
+    }
+  }
+  return remade;
 }
 
 Salvage Training::salvage() {
   abandon_epoch();
-  const bool is_partitioned = run_.sharding.is_partitioned;
   if (adopted_ && adopted_->best_epoch > 0) {
     course_.epochs = std::move(adopted_->epochs);
     keep_adopted_best(*adopted_);
     run_.holdings->drop([](const EpochBlock&) { return true; });
-    is_suspended_ = run_.are_users_apart = false;
+    is_suspended_ = run_.is_home_apart = false;
   }
   restore_kept_factors();
-  TrainedTable& users = run_.users;
-  FactorTable& table = users.store.factors();
-  if (is_suspended_) load_best_blocks(Side::kItems);
-  if (is_suspended_) load_best_blocks(Side::kUsers);
-  if (is_partitioned) collect_kept_users();
-  run_.items.store.upload();
-  const LostRowSolver lost(run_.backend, run_.data, run_.settled_options(), run_.model_side(Side::kUsers),
-                           run_.items.store, run_.priors(Side::kUsers));
-  // Find the user blocks that the plan assigns to this worker but that it lacks. In asynchronous training, they may
-  // have moved to other owners.
-  std::vector<RowRange> lacking;
-  for (std::size_t b = 0; b < users.kept_clocks.size(); ++b) {
-    const bool is_own = run_.plan.users.owners[b] == run_.sharding.rank;
-    if (is_own && users.kept_clocks[b] != kept_.epoch) add_rows(lacking, run_.plan.users.blocks[b]);
+  RowIndex remade = 0;
+  if (run_.has_mirrors()) {
+    salvage_own_rows();
+  } else {
+    remade = salvage_with_whole_side();
   }
-  for (const RowRange rows : lacking) table.hold(rows);
-  RowIndex remade = recomputed_users_ + lost.solve(lacking, table);
-  // The backend has no users if it ran out of memory when this worker took over more of them. The user factors on the
-  // host are then kept as they are.
-  const bool has_backend_users = users.ratings != nullptr;
-  if (has_backend_users) users.store.upload();
-  // This epoch's loss may not have been checked for divergence yet. The loss of this worker's own users is enough for
-  // that.
-  double loss = 0.0;
-  for (const RowRange rows : has_backend_users ? users.own : std::vector<RowRange>()) {
-    loss += run_.backend.entry_loss(*users.ratings, users.numbers.local(rows), users.store.buffer(),
-                                    run_.items.store.buffer(), run_.objective);
-  }
-  const bool is_sound = users.is_finite && run_.items.is_finite &&
-                        all_finite(run_.items.store.factors(), run_.items.all_rows()) &&
-                        loss <= highest_loss(run_.objective, values_, users.entries.entries());
-  if (!is_sound) throw diverged_error(run_.options, values_, kept_.epoch);
   require_no_collapse();
-  for (Rank owner = 0; owner < run_.sharding.ranks; ++owner) {
-    if (owner == run_.sharding.rank || (!run_.are_users_apart && !is_partitioned)) {
-      if (has_backend_users && needs_final_user_sweep()) solve_final_users(owner);
-    } else if (!is_partitioned) {
-      remade += lost.solve(owned_rows(run_.plan.users, owner), table);
-    }
-  }
-  const RowLengths lengths = run_.lengths(Side::kUsers);
-  for (const RowRange rows : rows_without(std::vector{users.all_rows()}, table.held())) {
+  const RowLengths lengths = run_.lengths(run_.sharding.home);
+  for (const RowRange rows : rows_without(std::vector{run_.home().all_rows()}, run_.home().store.factors().held())) {
     for (RowIndex r = rows.begin; r < rows.end; ++r) remade += lengths.count(r) > 0 ? 1 : 0;
   }
   if (remade > 0 || needs_final_user_sweep() || kept_.is_sampled) {

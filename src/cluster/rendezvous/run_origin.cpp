@@ -17,7 +17,7 @@ constexpr auto kOriginCodec = make_codec<RunOrigin>([](auto& fields, auto& origi
          snapshots.last_number, snapshots.resumed_from, snapshots.resumed_epoch);
   auto& founder = origin.founder;
   fields(founder.began, founder.load_seconds, founder.model, founder.warm_rank, founder.has_biases, founder.gpu_link);
-  fields(origin.measures_epochs, origin.lacks_memory, origin.least_workers, origin.refit_epochs, origin.has_left_gpu);
+  fields(origin.measures_epochs, origin.thrift, origin.least_workers, origin.refit_epochs, origin.has_left_gpu);
   fields(founder.replaced_digest);
   auto& dial = origin.level_control;
   fields(origin.training_began, dial.control, dial.placement, dial.setting.steps[0], dial.setting.steps[1]);

@@ -54,7 +54,7 @@ struct RunOrigin {
   double training_began = 0.0;  ///< When training first began, in seconds since 1970.
   LevelControlOrigin level_control{};
   /// Whether the job is partitioned only because some initial worker lacks the memory for the replicated layout.
-  bool lacks_memory = false;
+  std::uint32_t thrift = 0;  ///< The most `Thrift` that any initial worker needs.
   /// With fewer workers, some initial worker would lack the memory for its part of the job.
   std::uint32_t least_workers = 1;
   std::uint32_t refit_epochs = 0;  ///< Positive once the run has begun its refit.

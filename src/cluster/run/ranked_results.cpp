@@ -62,7 +62,7 @@ void RankedTraining::gather_facts(const Roster& roster, Communicator& communicat
   facts_.ranks = communicator.size();
   facts_.collectives = transport_name(communicator);
   facts_.is_partitioned = layout_.is_partitioned;
-  facts_.partitioned_side = layout_.partitioned_side();
+  facts_.partitioned_side = layout_.home;
   Rank fewest = founders_;
   for (const Roster& one : group_->rosters_after(0)) fewest = std::min(fewest, static_cast<Rank>(one.members.size()));
   const MemoryCheckResult& memory = inputs().memory;

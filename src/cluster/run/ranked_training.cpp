@@ -41,9 +41,9 @@ LevelControlOrigin dial_origin_of(Rank founders, const WorkerInputs& inputs, boo
   const bool descends = !inputs.options.traits().solves_rows;
   if (config.rounds == 0 && (config.placement == "ring" ? config.level == "strong" : descends)) {
     const Dataset& train = inputs.data.train;
-    setting.steps.fill(
-        descends ? kPartsPerRank * founders
-                 : best_rounds(inputs.options, train.lengths(Side::kUsers), train.lengths(Side::kItems), founders));
+    setting.steps.fill(descends ? kPartsPerRank * founders
+                                : best_rounds(inputs.options, train.lengths(Side::kUsers).rows,
+                                              train.lengths(Side::kItems).rows, train.entries(), founders));
   }
   return {config.control, config.placement, setting};
 }
@@ -70,7 +70,7 @@ void warn_of_idle_settings(const Config& config, Rank founders, const Log& log) 
 void log_level(const WorkerInputs& inputs, const LevelControlOrigin& dial, const ShardedOptions& layout,
                const Log& log) {
   const bool sends_changes =
-      inputs.config.replication.precision == "int8" && !layout.is_partitioned && inputs.options.traits().solves_rows;
+      inputs.config.replication.precision == "int8" && layout.fetch_rounds == 0 && inputs.options.traits().solves_rows;
   log.info(fmt::format("the job uses level {}{}{}", describe(dial.setting),
                        dial.placement == "leased" ? " with leases" : "",
                        sends_changes ? " and sends 8-bit changes" : ""));
@@ -140,10 +140,8 @@ void RankedTraining::make_strong_training() {
   const ReplicationConfig& config = inputs().config.replication;
   const LoadedData& data = inputs().data;
   layout_ = job_layout(has_changed_layout_ ? with_replicated_layout(inputs().config) : inputs().config,
-                       inputs().options, data.train.lengths(Side::kUsers), data.train.lengths(Side::kItems), founders_,
-                       origin_.lacks_memory, first_inputs_.gpu_link);
+                       inputs().options, JobShape(data.train), founders_, origin_.thrift, first_inputs_.gpu_link);
   layout_.rank = job_.rank;
-  if (inputs().snapshots != nullptr) inputs().snapshots->set_partitioned_side(layout_.partitioned_side());
   strong_.reset();
   strong_ = std::make_unique<StrongTraining>(StrongSetup{backend_, data.train, data.test, data.validation,
                                                          inputs().options, inputs().warm_start, layout_,
@@ -153,7 +151,7 @@ void RankedTraining::make_strong_training() {
 
 void RankedTraining::load_as_founder() {
   origin_.has_left_gpu = inputs().has_left_gpu;
-  origin_.lacks_memory = inputs().memory.lacks_memory;
+  origin_.thrift = inputs().memory.thrift;
   origin_.least_workers = inputs().memory.least_workers;
   make_strong_training();
   const auto begin = std::chrono::steady_clock::now();
@@ -307,7 +305,7 @@ void RankedTraining::start(const Roster& roster) {
   // The state is read before anything is dropped, which is kept should this fail.
   if (snapshots != nullptr && (is_first_start || is_rolling_back(*group_, roster))) {
     gathered_.reset();
-    const RunSnapshots::NeededUsers needed = needed_users(roster);
+    const RunSnapshots::NeededRows needed = needed_rows(roster);
     state = is_first_start ? snapshots->begin_together(inputs().data, trainer().share(), steps, needed)
                            : snapshots->roll_back_together(roster, steps, needed);
     origin_.snapshots = snapshots->origin();
@@ -342,34 +340,36 @@ void RankedTraining::start(const Roster& roster) {
 
 /// Machines differ in memory, and the smallest decides.
 void RankedTraining::agree_on_layout(RankSteps& steps) {
-  const bool did_lack = origin_.lacks_memory;
-  for (const auto& [lacks, least] :
-       all_gather_values(steps, std::array<Rank, 2>{did_lack ? 1U : 0U, origin_.least_workers})) {
-    origin_.lacks_memory = origin_.lacks_memory || lacks != 0;
+  const Thrift own = origin_.thrift;
+  for (const auto& [thrift, least] : all_gather_values(steps, std::array<Rank, 2>{own, origin_.least_workers})) {
+    origin_.thrift = std::max(origin_.thrift, thrift);
     origin_.least_workers = std::max(origin_.least_workers, least);
   }
   strong_->set_least_workers(origin_.least_workers);
-  if (origin_.lacks_memory) {
+  if (origin_.thrift > 0) {
     steps.work_together([&] {
-      if (did_lack) return;
+      if (own == origin_.thrift) return;
       make_strong_training();
       strong_->load_as_founder();
     });
   }
-  const Dataset& train = inputs().data.train;
-  const std::string line = describe_layout(inputs().config, inputs().options, layout_, train.lengths(Side::kUsers),
-                                           train.lengths(Side::kItems), origin_.lacks_memory, inputs().gpu_link);
-  if (steps.rank() == 0 && founders_ > 1 && !line.empty()) log_.info(line);
+  if (steps.rank() != 0 || founders_ == 1) return;
+  const std::string line = describe_layout(inputs().config, inputs().options, layout_, JobShape(inputs().data.train));
+  if (!line.empty()) log_.info(line);
+  if (layout_.fetch_rounds > 0 && inputs().config.replication.precision == "int8")
+    log_.warn("replication.precision has no effect, because the mirrors do not fit in memory and are fetched exactly");
 }
 
 /// Whether any epoch is left to train asynchronously is known only once the state has been read.
-std::optional<std::vector<RowRange>> RankedTraining::needed_users(const Roster& roster) {
-  if (!layout_.is_partitioned) return std::nullopt;
-  std::vector<RowRange> users = strong_->own_users(*group_, roster);
-  if (!layout_.only_concludes) return users;
+RunSnapshots::NeededRows RankedTraining::needed_rows(const Roster& roster) {
+  RunSnapshots::NeededRows needed;
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    if (is_partitioned(side)) needed.at(static_cast<std::size_t>(side)) = strong_->own_rows(*group_, roster, side);
+  }
+  if (!layout_.is_partitioned || !layout_.only_concludes) return needed;
   const AsynchronousSetup setup = asynchronous_setup(dial_origin_of(founders_, inputs(), true).setting);
-  for (const RowRange rows : users_at_start(setup, roster)) add_rows(users, rows);
-  return users;
+  for (const RowRange rows : users_at_start(setup, roster)) add_rows(needed.front().value(), rows);
+  return needed;
 }
 
 bool RankedTraining::is_asynchronous() const {
@@ -466,7 +466,7 @@ void RankedTraining::train_by_collectives(const Roster& roster, const TrainObser
   if (asynchronous_ && are_epochs_measured()) {
     hooks.agree_on_course = [&](Communicator& communicator, std::uint32_t epoch) {
       RankSteps steps(communicator, roster.formed, Purpose::kDataFacts);
-      const OwnUsers own{strong_->own_users(*group_, roster),
+      const OwnUsers own{strong_->own_rows(*group_, roster, Side::kUsers),
                          inputs().options.rank + (inputs().options.objective.biases ? 1U : 0U)};
       return asynchronous_->epochs().finalize_history(steps, epoch,
                                                       layout_.is_partitioned ? std::optional(own) : std::nullopt);
@@ -511,11 +511,11 @@ void RankedTraining::take_refit_inputs() {
 
 void RankedTraining::follow_with_snapshots(const Roster& roster, Communicator& communicator) const {
   RankSteps steps(communicator, roster.formed, Purpose::kSnapshots);
-  if (inputs().snapshots != nullptr) inputs().snapshots->apply_roster_together(roster, trainer().model_plan(), steps);
+  if (inputs().snapshots != nullptr) inputs().snapshots->apply_roster_together(roster, trainer().plan(), steps);
 }
 
-std::optional<TrainingState> RankedTraining::last_snapshot(std::span<const RowRange> users) const {
-  return inputs().snapshots != nullptr ? inputs().snapshots->last_state(users) : std::nullopt;
+std::optional<TrainingState> RankedTraining::last_snapshot(Side side, std::span<const RowRange> rows) const {
+  return inputs().snapshots != nullptr ? inputs().snapshots->last_state(side, rows) : std::nullopt;
 }
 
 double RankedTraining::seconds() const {

@@ -13,6 +13,7 @@
 
 #include "concerto/base/log.hpp"
 
+#include "cluster/checkpoint/run_snapshots.hpp"
 #include "cluster/control/level_change/level_change_meter.hpp"
 #include "cluster/membership/assembly.hpp"
 #include "cluster/membership/group.hpp"
@@ -64,7 +65,14 @@ class RankedTraining {
   [[nodiscard]] const std::string& mark() const noexcept { return group_->run_id(); }
   [[nodiscard]] const JobStore& meeting_place() const noexcept { return group_->setup().meeting_place; }
   [[nodiscard]] bool is_partitioned() const noexcept { return layout_.is_partitioned; }
-  [[nodiscard]] Side partitioned_side() const noexcept { return layout_.partitioned_side(); }
+  [[nodiscard]] bool is_partitioned(Side side) const noexcept {
+    return layout_.partitions(side, inputs().options.traits().solves_rows);
+  }
+  /// Returns whether 8-bit changes would save most of the traffic.
+  [[nodiscard]] bool sends_mostly_rows() const noexcept {
+    return !layout_.has_wide_rows() && layout_.fetch_rounds == 0 && inputs().options.traits().solves_rows;
+  }
+  [[nodiscard]] Side home_side() const noexcept { return layout_.home; }
   [[nodiscard]] bool has_ended(GroupEnd::Kind kind) const;
 
   // Once `train` has returned.
@@ -108,7 +116,7 @@ class RankedTraining {
   void begin_refit(const Roster& roster, const TrainObserver& observer);
   void take_refit_inputs();
   void agree_on_layout(RankSteps& steps);
-  [[nodiscard]] std::optional<std::vector<RowRange>> needed_users(const Roster& roster);
+  [[nodiscard]] RunSnapshots::NeededRows needed_rows(const Roster& roster);
   [[nodiscard]] bool is_asynchronous() const;
   [[nodiscard]] double seconds_of_training() const;
   [[nodiscard]] bool are_epochs_measured() const;
@@ -117,7 +125,7 @@ class RankedTraining {
   void adopt_blocks(const Roster& roster);
   void train_by_collectives(const Roster& roster, const TrainObserver& observer);
   void follow_with_snapshots(const Roster& roster, Communicator& communicator) const;
-  [[nodiscard]] std::optional<TrainingState> last_snapshot(std::span<const RowRange> users) const;
+  [[nodiscard]] std::optional<TrainingState> last_snapshot(Side side, std::span<const RowRange> rows) const;
   void take_result(const TrainObserver& observer);
   void gather_facts(const Roster& roster, Communicator& communicator);
 

@@ -20,7 +20,6 @@
 #include "cluster/exchange/rank_steps.hpp"
 #include "cluster/exchange/work_queue.hpp"
 #include "cluster/reads/published_factors.hpp"
-#include "cluster/sync/sharded_way.hpp"
 #include "comm/nccl/device_collectives.hpp"
 #include "monitor/worker_meter.hpp"
 
@@ -45,17 +44,7 @@ class Driver {
         communicator_(communicator),
         run_(run),
         in_place_(run.may_exchange_in_place ? device_collectives(communicator) : nullptr),
-        schedule_(run.node),
-        way_(trainer.exchange_through(link_check(), schedule_)),
-        node_(schedule_, run.group.incarnation) {
-    if (in_place_ == nullptr || way_.is_in_place()) return;
-    // A job that only comes to NCCL through a change of its members continues through the host.
-    in_place_ = nullptr;
-    if (run.membership > 1 || run.node.ranks == 1) return;
-    throw Error(ErrorCode::kUnsupported,
-                R"(NCCL exchanges only exact factors; remove this setting, or set cluster.collectives = "channel")",
-                R"(replication.precision = "int8")");
-  }
+        node_(run.node, run.group.incarnation) {}
   RankOutcome run();
 
  private:
@@ -69,7 +58,9 @@ class Driver {
     if (in_place_ == nullptr) return nullptr;
     return [link = &communicator_] { return link->failure().has_value(); };
   }
-  [[nodiscard]] double computed_seconds() const { return trainer_.compute_seconds() + run_.watch.held_seconds(); }
+  [[nodiscard]] double computed_seconds() const {
+    return trainer_.compute_seconds() + run_.watch.held_seconds() - waited_seconds_;
+  }
   void loop();
   void look_at_exchanges();
   void perform_effects();
@@ -82,9 +73,13 @@ class Driver {
   void hold_replicas();
   /// On the compute lane, before a step. False: the run has failed meanwhile.
   [[nodiscard]] bool sit_out_pause() const;
-  /// On the compute lane, as Team::AllToAll.
-  void exchange_for_team(std::span<const std::byte> given, std::span<std::byte> received,
-                         std::span<const std::size_t> sizes);
+  /// On the compute lane: lets this thread start an operation, and waits for it.
+  void exchange_for_lane(const std::function<OperationHandle(const OperationTag&)>& start);
+  [[nodiscard]] OperationHandle start_round(const OperationTag& tag, Transfer& transfer) {
+    return transfer.is_in_place() ? in_place_->exchange_in_place(tag, transfer.pieces(), transfer.order())
+                                  : communicator_.exchange(tag, transfer.pieces());
+  }
+  [[nodiscard]] WorkerLink make_link();
 
   void perform(const ExchangeFacts& e) {
     if (trainer_.has_facts()) return node_.facts_exchanged();
@@ -93,69 +88,33 @@ class Driver {
       node_.facts_exchanged();
     });
   }
-  void perform(const BeginSweep& e) {
-    enter_phase(JobPhase::kTraining);
-    compute([this, e] { run_.watch.paced(e.epoch, e.side, [&] { trainer_.begin_sweep(e.epoch, e.side); }); },
-            [this] { node_.sweep_begun(); });
-  }
+  void perform(const BeginSweep& e);
   void perform(const RunStep& e) {
     compute(
         [this, e] {
           if (!sit_out_pause()) return;
           run_.watch.paced(e.step.epoch, e.step.side, [&] { trainer_.run_step(e.step); });
-          if (!has_systems(e.step)) log(trainer_.changed_rows(e.step));
+          log(trainer_.changed_rows(e.step));
         },
         [this, e] { node_.step_finished(e.step); });
   }
   void perform(const InstallRows& e) {
-    compute([this, e] { trainer_.install(e.step); },
+    compute([this, e] { run_.watch.paced(e.step.epoch, e.step.side, [&] { trainer_.install(e.step); }); },
             [this, e] {
               std::erase(uninstalled_, e.step);
               node_.rows_installed(e.step);
             });
   }
-  void perform(const ExchangePartials& e) {
-    await(exchange_partials(e), [this, step = e.step] { node_.partials_exchanged(step); });
-  }
-  [[nodiscard]] OperationHandle exchange_partials(const ExchangePartials& e);
-  void perform(const SolveSystems& e) {
-    compute(
-        [this, e] {
-          run_.watch.paced(e.step.epoch, e.step.side, [&] { trainer_.solve_systems(e.step); });
-          log(trainer_.changed_rows(e.step));
-        },
-        [this, e] { node_.systems_solved(e.step); });
-  }
-  void perform(const SendBlock& e) {
-    const auto handle =
-        in_place_ != nullptr
-            ? in_place_->send_in_place(pass_tag(e.pass), e.pass.to, trainer_.block(e.pass), way_.block_order(e.pass))
-            : communicator_.send(pass_tag(e.pass), e.pass.to, trainer_.block(e.pass));
-    await(handle, [this, pass = e.pass] { node_.block_sent(pass); });
-  }
-  void perform(const ReceiveBlock& e) {
-    const auto handle = in_place_ != nullptr
-                            ? in_place_->receive_in_place(pass_tag(e.pass), e.pass.from, trainer_.block(e.pass),
-                                                          way_.block_order(e.pass))
-                            : communicator_.receive(pass_tag(e.pass), e.pass.from, trainer_.block(e.pass));
-    await(handle, [this, pass = e.pass] { node_.block_received(pass); });
-  }
-  void perform(const InstallBlock& e) {
-    compute([this, e] { trainer_.install_block(e.pass); }, [] {});
-  }
   void perform(const MeasureEpoch& e);
   void measure(const MeasureEpoch& e);
   void perform(const DecideEpoch& e);
   void perform(const ExchangeRows& e) {
-    const Exchange rows = trainer_.rows(e.step);
     const OperationTag tag{run_.membership, e.step.side == Side::kUsers ? Purpose::kUserRows : Purpose::kItemRows,
                            e.operation, 0};
-    await(in_place_ != nullptr ? in_place_->all_gather_in_place(tag, rows.buffer, way_.rows_order(e.step))
-                               : communicator_.all_gather(tag, rows.buffer, rows.blocks),
-          [this, step = e.step] {
-            uninstalled_.push_back(step);
-            node_.rows_exchanged(step);
-          });
+    await(start_round(tag, trainer_.transfer(e.step)), [this, step = e.step] {
+      uninstalled_.push_back(step);
+      node_.rows_exchanged(step);
+    });
   }
   void perform(const ExchangeSums& e) {
     exchange(trainer_.sums(), e.operation, Purpose::kEpochSums, [this] { node_.sums_exchanged(); });
@@ -181,29 +140,18 @@ class Driver {
 
   /// Does `work` on the compute lane, then `finished` on this thread.
   void compute(std::function<void()> work, std::function<void()> finished);
-  /// The step's rows are there only when its systems are solved.
-  [[nodiscard]] bool has_systems(const StepId& step) const {
-    return run_.node.schedule == ScheduleKind::kSumming && step.side == Side::kItems;
-  }
   void log(const std::vector<TableRows>& changed) {
     if (run_.watch.versions == nullptr) return;
-    for (const auto& [side, rows] : changed)
-      run_.watch.versions->add(trainer_.model_side(side), rows, trainer_.host_table(side));
+    for (const auto& [side, rows] : changed) run_.watch.versions->add(side, rows, trainer_.host_table(side));
   }
   void exchange(const Exchange& what, std::uint64_t operation, Purpose purpose, std::function<void()> done);
   /// Does `done` on this thread when the operation is done.
   void await(OperationHandle operation, std::function<void()> done);
-  /// Of a block's way: the same on both ranks, whatever else they do.
-  [[nodiscard]] OperationTag pass_tag(const BlockPass& pass) const {
-    return {run_.membership, Purpose::kItemParts, std::uint64_t{pass.epoch} << 32 | pass.stratum, pass.part};
-  }
 
   ShardedTrainer& trainer_;
   Communicator& communicator_;
   const RankRun& run_;
   DeviceCollectives* in_place_;  ///< null: steps exchange host memory
-  NodeOptions schedule_;
-  const ShardedWay& way_;
   Clock::time_point origin_ = Clock::now();
   WorkQueue events_;
   Doorbell bell_{events_};
@@ -220,6 +168,7 @@ class Driver {
   bool is_own_failure_ = false;             ///< this thread knows of that
   Tick next_report_{0};
   std::uint64_t bytes_before_ = communicator_.counters().bytes_sent;  ///< Preparing the data belongs to no epoch.
+  double waited_seconds_ = 0.0;  ///< The time that compute effects have waited for other workers.
   double computed_before_epoch_ = computed_seconds();
   std::vector<double> epoch_seconds_;  ///< by worker
                                        // A failed exchange may use its buffers until it is aborted, so it has copies of
@@ -236,7 +185,7 @@ void Driver::compute(std::function<void()> work, std::function<void()> finished)
     if (has_failed_) return;
     try {
       std::optional<WorkingThread> working;  // A thread that waits for a GPU spins, even if the GPU hangs.
-      if (!way_.is_on_gpu()) working.emplace();
+      if (!trainer_.is_on_gpu()) working.emplace();
       const double before = computed_seconds();
       work();
       if (run_.watch.meter != nullptr) run_.watch.meter->record_step(computed_seconds() - before);
@@ -259,50 +208,55 @@ void Driver::compute(std::function<void()> work, std::function<void()> finished)
   });
 }
 
-OperationHandle Driver::exchange_partials(const ExchangePartials& e) {
-  const std::vector<PartialGather> gathers = trainer_.partials(e.step);
-  const OperationTag tag{run_.membership, Purpose::kPartialSystems, e.operation, 0};
-  if (in_place_ != nullptr) {
-    std::vector<std::span<const std::byte>> given(gathers.size());
-    std::ranges::transform(gathers, given.begin(), &PartialGather::mine);
-    return in_place_->all_to_all_in_place(tag, given, gathers[run_.node.rank].received, way_.partials_order(e.step));
-  }
-  const PartialGather& own = gathers[run_.node.rank];
-  if (e.step.round == 0) {  // All workers get the same sums.
-    std::vector<GatherBlock> blocks;
-    blocks.reserve(run_.node.ranks);
-    for (Rank from = 0; from < run_.node.ranks; ++from)
-      blocks.push_back({from, from * own.mine.size(), own.mine.size()});
-    std::ranges::copy(own.mine, own.received.subspan(blocks[run_.node.rank].offset).begin());
-    return communicator_.all_gather(tag, own.received, blocks);
-  }
-  std::vector<std::size_t> sizes;
-  for (Rank from = 0; from < run_.node.ranks; ++from) {
-    for (const PartialGather& to : gathers) sizes.push_back(to.sizes[from]);
-  }
-  std::span<const std::byte> given;  // The parts are adjacent, but an empty one has no address.
-  for (const PartialGather& to : gathers)
-    given = given.empty() ? to.mine : std::span(given.data(), given.size() + to.mine.size());
-  return communicator_.all_to_all(tag, given, own.received, sizes);
+/// NCCL trusts its callers, so the workers compare the sizes of all rounds of a sweep before it sees any.
+void Driver::perform(const BeginSweep& e) {
+  enter_phase(JobPhase::kTraining);
+  const auto rounds = std::make_shared<std::vector<SweepRound>>();
+  compute(
+      [this, e, rounds] {
+        run_.watch.paced(e.epoch, e.side, [&] { *rounds = trainer_.begin_sweep(e.epoch, e.side); });
+      },
+      [this, e, rounds] {
+        if (in_place_ != nullptr && run_.node.ranks > 1) {
+          const OperationTag tag{run_.membership, Purpose::kItemRows, e.epoch, 1 + static_cast<std::uint64_t>(e.side)};
+          const auto count = static_cast<std::uint32_t>(std::ranges::count(*rounds, true, &SweepRound::exchanges));
+          await(in_place_->agree_on_rounds(tag, count, trainer_.digests_of_rounds()), [] {});
+        }
+        node_.sweep_begun(std::move(*rounds));
+      });
 }
 
-void Driver::exchange_for_team(std::span<const std::byte> given, std::span<std::byte> received,
-                               std::span<const std::size_t> sizes) {
+void Driver::exchange_for_lane(const std::function<OperationHandle(const OperationTag&)>& start) {
   const PeerWait waiting;
-  team_given_.assign(given.begin(), given.end());
-  team_received_.resize(received.size());
   const auto done = std::make_shared<std::promise<void>>();
   const std::future<void> arrival = done->get_future();
   awaits_peers_ = true;
-  events_.push([this, done, sizes = std::vector(sizes.begin(), sizes.end())] {
-    const OperationTag tag{run_.membership, Purpose::kEpochSums, team_exchanges_++, 2};
-    await(communicator_.all_to_all(tag, team_given_, team_received_, sizes), [done] { done->set_value(); });
+  events_.push([this, done, start] {
+    await(start({run_.membership, Purpose::kEpochSums, team_exchanges_++, 2}), [done] { done->set_value(); });
   });
+  const Clock::time_point begin = Clock::now();
   while (arrival.wait_for(kLookEvery) != std::future_status::ready) {
     if (has_failed_) throw WorkAbandoned();
   }
+  waited_seconds_ += std::chrono::duration<double>(Clock::now() - begin).count();
   awaits_peers_ = false;
-  std::ranges::copy(team_received_, received.begin());
+}
+
+WorkerLink Driver::make_link() {
+  const auto all_to_all = [this](std::span<const std::byte> given, std::span<std::byte> received,
+                                 std::span<const std::size_t> sizes) {
+    team_given_.assign(given.begin(), given.end());
+    team_received_.resize(received.size());
+    exchange_for_lane([this, kept = std::vector(sizes.begin(), sizes.end())](const OperationTag& tag) {
+      return communicator_.all_to_all(tag, team_given_, team_received_, kept);
+    });
+    std::ranges::copy(std::exchange(team_received_, {}), received.begin());
+    team_given_ = std::vector<std::byte>();
+  };
+  const auto exchange = [this](Transfer& transfer) {
+    exchange_for_lane([this, &transfer](const OperationTag& tag) { return start_round(tag, transfer); });
+  };
+  return {{{run_.node.rank, run_.node.ranks}, all_to_all}, exchange, link_check()};
 }
 
 bool Driver::sit_out_pause() const {
@@ -492,13 +446,13 @@ void Driver::loop() {
 /// Rows that have come may be all that is left of a lost rank's work.
 void Driver::keep_what_came() {
   hold_replicas();
-  if (failed_work_ || in_place_ != nullptr) return;
+  if (failed_work_ || in_place_ != nullptr || !run_.keeps_late_rows) return;
   for (const StepId& step : uninstalled_) trainer_.install(step);
 }
 
 RankOutcome Driver::run() {
   communicator_.on_change(bell_.ringer());
-  trainer_.measure_with({{run_.node.rank, run_.node.ranks}, std::bind_front(&Driver::exchange_for_team, this)});
+  trainer_.connect(make_link());
   if (run_.node.ranks == 1 && !trainer_.has_facts()) {
     (void)trainer_.facts();
     trainer_.take_facts();

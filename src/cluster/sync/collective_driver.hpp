@@ -62,6 +62,7 @@ struct RankRun {
   std::optional<std::vector<Rank>> successors;
   RunSnapshots* snapshots = nullptr;  ///< that the trainer is tied to, if any
   bool may_exchange_in_place = true;
+  bool keeps_late_rows = true;  ///< Whether rounds that have arrived are still installed after a failure.
   /// If it is set, it gets the compute time of each worker after each epoch, and all adjourn if it returns true.
   std::function<bool(const EpochRecord&, std::span<const double> seconds)> rebalances{};
 };

@@ -1,22 +1,18 @@
-// A rank's life between schedules.
+// A rank's life between sweeps.
 #include "cluster/sync/node.hpp"
 
 #include <algorithm>
+#include <utility>
 
 #include <fmt/format.h>
 
 #include "base/check.hpp"
-#include "cluster/sync/epoch_schedule.hpp"
 
 namespace concerto {
 Node::Node(const NodeOptions& options, Incarnation incarnation) : options_(options), incarnation_(incarnation) {
-  CONCERTO_CHECK(options.epochs > 0 && options.rounds > 0, "a run of no epochs or no rounds");
+  CONCERTO_CHECK(options.epochs > 0, "a run of no epochs");
   epoch_ = std::min(options.first_epoch, options.epochs);
-  schedule_ = make_schedule(options);
 }
-Node::~Node() = default;
-Node::Node(Node&&) noexcept = default;
-Node& Node::operator=(Node&&) noexcept = default;
 
 std::vector<Effect> Node::take_effects() {
   return std::exchange(out_.effects, {});
@@ -44,58 +40,38 @@ void Node::start_at_end(std::uint32_t epochs) {
 
 void Node::facts_exchanged() {
   if (phase_ != Phase::kExchangingFacts) return;
-  if (options_.first_epoch <= options_.epochs) return begin_epoch();
+  if (options_.first_epoch <= options_.epochs) return begin_sweep(Side::kItems);
   phase_ = Phase::kPreparingResult;
   out_.push(PrepareResult{});
 }
 
-void Node::begin_epoch() {
-  phase_ = Phase::kTraining;
-  schedule_->begin(epoch_, out_);
+void Node::begin_sweep(Side side) {
+  phase_ = Phase::kBeginningSweep;
+  side_ = side;
+  sweep_ = {};
+  out_.push(BeginSweep{epoch_, side});
 }
 
-void Node::sweep_begun() {
-  if (phase_ == Phase::kTraining) schedule_->sweep_begun(out_);
+void Node::sweep_begun(std::vector<SweepRound> rounds) {
+  if (phase_ != Phase::kBeginningSweep) return;
+  CONCERTO_CHECK(!rounds.empty(), "a sweep of no rounds");
+  phase_ = Phase::kTraining;
+  sweep_ = {epoch_, side_, std::move(rounds), options_.ranks, out_};
 }
 
 void Node::step_finished(const StepId& step) {
-  if (phase_ != Phase::kTraining) return;
-  schedule_->step_finished(step, out_);
-  end_epoch_if_complete();
-}
-
-void Node::partials_exchanged(const StepId& step) {
-  if (phase_ == Phase::kTraining) schedule_->partials_exchanged(step, out_);
-}
-
-void Node::systems_solved(const StepId& step) {
-  if (phase_ != Phase::kTraining) return;
-  schedule_->systems_solved(step, out_);
-  end_epoch_if_complete();
+  if (phase_ == Phase::kTraining) sweep_.step_finished(step, out_);
 }
 
 void Node::rows_exchanged(const StepId& step) {
-  if (phase_ != Phase::kTraining) return;
-  schedule_->rows_exchanged(step, out_);
+  if (phase_ == Phase::kTraining) sweep_.rows_exchanged(step, out_);
 }
 
 void Node::rows_installed(const StepId& step) {
   if (phase_ != Phase::kTraining) return;
-  schedule_->rows_installed(step, out_);
-  end_epoch_if_complete();
-}
-
-void Node::block_sent(const BlockPass& pass) {
-  if (phase_ == Phase::kTraining) schedule_->block_sent(pass, out_);
-}
-
-void Node::block_received(const BlockPass& pass) {
-  if (phase_ != Phase::kTraining) return;
-  schedule_->block_received(pass, out_);
-}
-
-void Node::end_epoch_if_complete() {
-  if (!schedule_->is_complete()) return;
+  sweep_.rows_installed(step, out_);
+  if (!sweep_.is_complete()) return;
+  if (side_ == Side::kItems && options_.has_two_sweeps) return begin_sweep(Side::kUsers);
   phase_ = Phase::kMeasuring;
   out_.push(MeasureEpoch{epoch_});
 }
@@ -118,7 +94,7 @@ void Node::epoch_decided(bool goes_on) {
   if (phase_ != Phase::kDeciding) return;
   if (goes_on && epoch_ < options_.epochs) {
     ++epoch_;
-    begin_epoch();
+    begin_sweep(Side::kItems);
   } else {
     phase_ = Phase::kPreparingResult;
     out_.push(PrepareResult{});
@@ -165,7 +141,8 @@ Heartbeat Node::heartbeat() const {
 bool Node::owes() const {
   switch (phase_) {
     case Phase::kTraining:
-      return schedule_->owes();
+      return sweep_.owes();
+    case Phase::kBeginningSweep:
     case Phase::kMeasuring:
     case Phase::kDeciding:
     case Phase::kPreparingResult:
@@ -195,7 +172,8 @@ std::string Node::place() const {
     case Phase::kMeeting:
       return "the final barrier";
     default:
-      return fmt::format("epoch {}, {}", epoch_, schedule_->place());
+      if (!options_.has_two_sweeps) return fmt::format("epoch {}, round {}", epoch_, sweep_.round());
+      return fmt::format("epoch {}, {}, round {}", epoch_, side_ == Side::kItems ? "items" : "users", sweep_.round());
   }
 }
 

@@ -1,7 +1,8 @@
-// SGD over ranks by rotation (rotation.hpp): a rank trains on the entries of its own users, a part of the items at
-// a time, and passes the part on with all that its rows are: factors, biases and adaptive rates.
+// SGD over ranks by rotation (rotation.hpp). A rank keeps its rows of the home side, which are normally users. It
+// trains on their entries with one part of the other side at a time, and passes the part on with all that its rows are:
+// factors, biases and adaptive rates. The parts of the last stratum go to all ranks.
 //
-// The entries of own users and one part are a grid of the backend, with the counts of whole rows, so that an entry's
+// The entries of own rows and one part are a grid of the backend, with the counts of whole rows, so that an entry's
 // update is what it is in one process.
 #include <fmt/format.h>
 
@@ -32,20 +33,14 @@ constexpr RowIndex kManyUsers = 1U << 18U;
 
 class RotatingWay final : public ShardedWay {
  public:
-  explicit RotatingWay(TrainingRun& run)
-      : ShardedWay(run),
-        rotation_(rotation_of(run.options, run.sharding)),
-        parts_(cut_item_parts(run.lengths(Side::kItems), rotation_.parts())),
-        user_counts_(counts_of(run, Side::kUsers)),
-        item_counts_(counts_of(run, Side::kItems)),
-        row_floats_(packed_floats(run.shape(Side::kItems), true)),
-        travelling_(run, parts_.size()) {
-    run.are_users_apart = true;
+  RotatingWay(TrainingRun& run, const WorkerLink& link) : ShardedWay(run, link) {
+    run.is_home_apart = true;
+    rounds_ = plan_rounds(rotation_);
     ThreadPool pool(run.device != nullptr ? threads_of(run.options) : 1);
     grids_.reserve(parts_.size());
     for (const RowRange items : parts_) {
       Grid& grid = grids_.emplace_back();
-      grid.by_user = keep_columns(run.users.entries, items);
+      grid.by_user = keep_columns(run.home().entries, items);
       grid.by_item = transpose(grid.by_user.view(), pool);
       grid.blocks = run.backend.load_grid_of_rank(grid.by_user.view(), grid.by_item.view(),
                                                   {user_counts_, item_counts_}, run.options.rank);
@@ -58,64 +53,22 @@ class RotatingWay final : public ShardedWay {
 
   void begin_sweep(Side) override {
     stamp(kNoClock);
-    std::size_t floats = 0;  // The same parts end an epoch together in every epoch.
-    for (std::uint32_t round = rotation_.passes(); round < rotation_.rounds(); ++round)
-      floats += layout_of(1, round).size;
-    travelling_.reserve(floats);
-    for (std::size_t part = 0; part < parts_.size(); ++part) travelling_.release_to_transfer({}, part);
     run_.advance(1);
   }
 
-  void run_step(const StepId& step) override {
-    epoch_ = step.epoch;
-    const std::uint32_t part = rotation_.part(run_.sharding.rank, step.epoch, step.round);
-    run_.backend.sgd_epoch(
-        sgd_step(run_.options, run_.objective, step.epoch, part, rotation_.parts(),
-                 {grids_[part].blocks.get(), &run_.users.store.buffer(), &run_.items.store.buffer()}));
-    run_.items.store.note_changed(parts_[part]);
-    const BufferPart place = place_of(step.epoch, part);
-    run_.items.store.pack(std::vector{RowRun{parts_[part], 0}}, travelling_.floats(place).data());
-    travelling_.release_to_transfer(place, part);
-    run_.advance(1 + grids_[part].entries);
-    constexpr double kWorkOfFactor = 16.0;  // An update is bound by memory, not by its few multiply-adds.
-    run_.pace(kWorkOfFactor * run_.options.rank * static_cast<double>(grids_[part].entries));
-  }
-
-  /// Of the last stratum.
-  Exchange rows(const StepId& step) override {
-    GatherLayout layout = layout_of(step.epoch, step.round);
-    return {travelling_.bytes({place_of(step.epoch, part_at(0, step)).first, layout.size}), std::move(layout.blocks)};
-  }
-  [[nodiscard]] StreamOrder rows_order(const StepId& step) const override {
-    return travelling_.order(part_at(run_.sharding.rank, step));
-  }
-
-  void install(const StepId& step) override {
-    for (Rank rank = 0; rank < run_.sharding.ranks; ++rank) {
-      if (rank != run_.sharding.rank) take_up(step.epoch, part_at(rank, step), part_at(run_.sharding.rank, step));
-    }
-  }
-
-  std::span<std::byte> block(const BlockPass& pass) override {
-    return travelling_.bytes(place_of(pass.epoch, pass.part));
-  }
-  [[nodiscard]] StreamOrder block_order(const BlockPass& pass) const override { return travelling_.order(pass.part); }
-  void install_block(const BlockPass& pass) override { take_up(pass.epoch, pass.part, pass.part); }
-
   [[nodiscard]] std::vector<TableRows> changed_rows(const StepId& step) const override {
-    return {{Side::kItems, parts_[rotation_.part(run_.sharding.rank, step.epoch, step.round)]}};
+    return {{circulating_, parts_[part_at(run_.sharding.rank, step.round)]}};
   }
   [[nodiscard]] std::vector<TableRows> changed_rows_of_epoch() const override {
-    std::vector<TableRows> own;
-    for (const RowRange rows : run_.users.own) own.push_back({Side::kUsers, rows});
-    return own;
+    return table_rows(run_.sharding.home, run_.home().own);
   }
 
   void end_epoch() override {
-    for (const RowRange rows : run_.users.own) run_.note_solved(Side::kUsers, rows);
-    for (const RowRange rows : run_.items.own) run_.note_solved(Side::kItems, rows);
+    for (const Side side : {Side::kUsers, Side::kItems}) {
+      for (const RowRange rows : run_.table(side).own) run_.note_solved(side, rows);
+    }
     if (epoch_ > 0) stamp(epoch_);
-    if (run_.plan.users.rows >= kManyUsers && run_.device == nullptr)
+    if (run_.home().shards->rows >= kManyUsers && run_.device == nullptr)
       release_freed_memory();  // The replicas are about to be made.
   }
 
@@ -124,14 +77,14 @@ class RotatingWay final : public ShardedWay {
   [[nodiscard]] MoveFacts facts() const override {
     // Passing on all but the last stratum's parts, and a ring all-gather: each (ranks - 1) / ranks of the items for
     // equal parts.
-    const std::uint64_t all = run_.plan.items.rows * row_floats_ * sizeof(float);
+    const std::uint64_t all = run_.plan.of(circulating_).rows * row_floats_ * sizeof(float);
     const Rank ranks = run_.sharding.ranks;
     return {"rotating",
             fmt::format("rotation of {0}: {1} strata of {2} parts, {3} floats a row with adaptive rate; all-gather of "
                         "{0} after an epoch{4}",
-                        side_name(run_.model_side(Side::kItems)), ranks, rotation_.parts_per_rank, row_floats_,
+                        side_name(circulating_), ranks, rotation_.parts_per_rank, row_floats_,
                         run_.sharding.is_partitioned ? "" : ", of users at the end"),
-            rotation_.rounds(), load_of({&run_.plan.users}, ranks), 2 * (all * (ranks - 1) / ranks)};
+            rotation_.rounds(), load_of({run_.home().shards}, ranks), 2 * (all * (ranks - 1) / ranks)};
   }
 
  private:
@@ -143,58 +96,68 @@ class RotatingWay final : public ShardedWay {
     EntryIndex entries = 0;
   };
 
-  [[nodiscard]] std::uint32_t part_at(Rank rank, const StepId& step) const {
-    return rotation_.part(rank, step.epoch, step.round);
+  [[nodiscard]] std::uint32_t part_at(Rank rank, std::uint32_t round) const {
+    return rotation_.part(rank, run_.epoch, round);
+  }
+  [[nodiscard]] bool passes_to(Rank from, Rank to, std::uint32_t round) const {
+    return from != to && (round >= rotation_.passes() || rotation_.next(from) == to);
   }
 
-  /// The all-gather of a round of the last stratum.
-  [[nodiscard]] GatherLayout layout_of(std::uint32_t epoch, std::uint32_t round) const {
-    std::vector<std::size_t> floats(run_.sharding.ranks);
-    for (Rank rank = 0; rank < floats.size(); ++rank)
-      floats[rank] = parts_[rotation_.part(rank, epoch, round)].size() * row_floats_;
-    return {floats, run_.is_in_place()};
-  }
-
-  /// Throughout an epoch, a part lies where the all-gather at its end needs it.
-  [[nodiscard]] BufferPart place_of(std::uint32_t epoch, std::uint32_t part) const {
-    std::size_t first = 0;
-    for (std::uint32_t round = rotation_.passes();; ++round) {
-      const GatherLayout layout = layout_of(epoch, round);
-      for (Rank rank = 0; rank < run_.sharding.ranks; ++rank) {
-        if (rotation_.part(rank, epoch, round) == part)
-          return {first + layout.part_of(rank).first, layout.part_of(rank).size};
-      }
-      first += layout.size;
+  [[nodiscard]] RoundShape shape_of(std::uint32_t round) const override {
+    const Rank self = run_.sharding.rank;
+    std::vector<RowRange> to;
+    std::vector<RowIndex> from;
+    for (Rank peer = 0; peer < run_.sharding.ranks; ++peer) {
+      to.push_back({0, passes_to(self, peer, round) ? parts_[part_at(self, round)].size() : 0});
+      from.push_back(passes_to(peer, self, round) ? parts_[part_at(peer, round)].size() : 0);
     }
+    return {std::move(to), back_to_back(from), row_floats_};
+  }
+
+  void compute(const StepId& step, std::span<float> outgoing) override {
+    epoch_ = step.epoch;
+    const std::uint32_t part = part_at(run_.sharding.rank, step.round);
+    RowStore& store = run_.table(circulating_).store;
+    run_.backend.sgd_epoch(sgd_step(run_.options, run_.objective, step.epoch, part, rotation_.parts(),
+                                    {grids_[part].blocks.get(), &run_.home().store.buffer(), &store.buffer()}));
+    store.note_changed(parts_[part]);
+    if (!outgoing.empty()) store.pack(std::array{RowRun{parts_[part], 0}}, outgoing.data());
+    run_.advance(grids_[part].entries);
+    constexpr double kWorkOfFactor = 16.0;  // An update is bound by memory, not by its few multiply-adds.
+    run_.pace(kWorkOfFactor * run_.options.rank * static_cast<double>(grids_[part].entries));
+  }
+
+  void take_up(const StepId& step, std::span<float> incoming) override {
+    std::vector<RowRange> parts;
+    for (Rank peer = 0; peer < run_.sharding.ranks; ++peer) {
+      if (passes_to(peer, run_.sharding.rank, step.round)) parts.push_back(parts_[part_at(peer, step.round)]);
+    }
+    RowStore& store = run_.table(circulating_).store;
+    std::vector<RowRun> runs;
+    store.add_runs(parts, 0, runs);
+    store.unpack(incoming.data(), runs);
   }
 
   /// All that an epoch changes here.
   void stamp(std::uint32_t clock) {
-    run_.items.stamp(run_.items.all_rows(), clock);
-    for (const RowRange rows : run_.users.own) run_.users.stamp(rows, clock);
+    run_.table(circulating_).stamp(run_.table(circulating_).all_rows(), clock);
+    for (const RowRange rows : run_.home().own) run_.home().stamp(rows, clock);
   }
 
-  void take_up(std::uint32_t epoch, std::uint32_t part, std::size_t transfer) {
-    const BufferPart place = place_of(epoch, part);
-    travelling_.acquire_from_transfer(place, transfer);
-    run_.items.store.unpack(travelling_.floats(place).data(), std::vector{RowRun{parts_[part], 0}});
-    run_.advance(1 + parts_[part].size());
-  }
-
-  Rotation rotation_;
+  Side circulating_ = other_side(run_.sharding.home);
+  Rotation rotation_{run_.sharding.ranks, kPartsPerRank, run_.options.seed};
   std::uint32_t epoch_ = 0;  ///< of the last step
-  std::vector<RowRange> parts_;
-  std::vector<EntryIndex> user_counts_;
-  std::vector<EntryIndex> item_counts_;
-  std::size_t row_floats_;
-  ExchangeBuffer travelling_;  ///< all items, since every part is in flight
+  std::vector<RowRange> parts_ = cut_item_parts(run_.lengths(circulating_), rotation_.parts());
+  std::vector<EntryIndex> user_counts_ = counts_of(run_, run_.sharding.home);
+  std::vector<EntryIndex> item_counts_ = counts_of(run_, circulating_);
+  std::size_t row_floats_ = packed_floats(run_.shape(circulating_), true);
   std::vector<Grid> grids_;
 };
 
 }  // namespace
 
-std::unique_ptr<ShardedWay> make_rotating_way(TrainingRun& run) {
-  return std::make_unique<RotatingWay>(run);
+std::unique_ptr<ShardedWay> make_rotating_way(TrainingRun& run, const WorkerLink& link) {
+  return std::make_unique<RotatingWay>(run, link);
 }
 
 }  // namespace concerto

@@ -3,12 +3,13 @@
 #include "cluster/sync/sharded.hpp"
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "base/system/pages.hpp"
+#include "cluster/recovery/lost_blocks.hpp"
+#include "cluster/sync/interactions.hpp"
 #include "cluster/sync/sharded_way.hpp"
-#include "train/item_metrics.hpp"
-#include "train/metrics/item_penalty.hpp"
 #include "train/metrics/stopwatch.hpp"
 #include "train/solvers/row_solver.hpp"
 #include "train/start.hpp"
@@ -27,10 +28,10 @@ std::vector<EpochBlock> blocks_of_owner(const ShardPlan& plan, Side side, Rank o
   return blocks;
 }
 
-/// Those of the rank that is `distance` places before this one.
-std::vector<EpochBlock> users_before(const TrainingRun& run, Rank distance, std::uint32_t epoch) {
+/// The blocks of the home side of the rank that is `distance` places before this one.
+std::vector<EpochBlock> blocks_before(const TrainingRun& run, Rank distance, std::uint32_t epoch) {
   const Rank ranks = run.sharding.ranks;
-  return blocks_of_owner(run.plan, Side::kUsers, (run.sharding.rank + ranks - distance) % ranks, epoch);
+  return blocks_of_owner(run.plan, run.sharding.home, (run.sharding.rank + ranks - distance) % ranks, epoch);
 }
 
 }  // namespace
@@ -51,15 +52,10 @@ class ShardedTrainer::Impl {
   void save_start(std::span<const Rank> successors);
   ReplicaExchange save_epoch(std::uint32_t epoch, std::span<const Rank> successors);
   void take_share(const ShardedOptions& sharding);
-  void recompute(std::span<const EpochBlock> users);
+  void recompute(std::span<const RecoveryPlan::Missing> lost, const RecoveryLayout& layout, const data::Team& team);
   void restore(const ShardedOptions& sharding, const RecoveryPlan& plan, Rank place, std::string_view progress);
-  void measure(std::uint32_t epoch, bool stop, bool adjourn);
-
-  /// The items of the last decided epoch, which lost users are solved from, are then the kept ones. The holdings need
-  /// them only until the next decision.
-  [[nodiscard]] bool keeps_last_items() const {
-    return run_.options.traits().solves_rows && run_.options.stop_after == 0;
-  }
+  /// Frees the way, and keeps what a recovery needs of its mirrors.
+  void end_way();
 
   /// Runs a compute effect and adds its time.
   template <class Work>
@@ -69,6 +65,7 @@ class ShardedTrainer::Impl {
   }
 
   TrainingRun run_;
+  WorkerLink link_;
   std::unique_ptr<ShardedWay> way_;
   std::optional<Training> training_;
   double compute_seconds_ = 0.0;
@@ -76,15 +73,16 @@ class ShardedTrainer::Impl {
 
  private:
   void take_entries(const ShardPlan& plan, Rank place);
-  /// Holds the start values of these blocks of users.
-  void save_initial(std::vector<EpochBlock> users);
+  /// Holds the start values of these blocks.
+  void save_initial(std::span<const EpochBlock> blocks);
+  void recompute_mirrored(std::uint32_t epoch, std::span<const EpochBlock> own, const RecoveryLayout& layout,
+                          const data::Team& team);
   [[nodiscard]] std::unique_ptr<ShardedWay> make_way();
 
   SharedHeldOut test_;
   SharedHeldOut validation_;
   std::optional<WarmStart> warm_start_;  ///< Where members change, its tables outlive the trainer.
   std::vector<float> gathered_users_;    ///< for the result, if not all workers have them
-  bool is_amid_epoch_ = false;           ///< rounds leave out what was solved before a recovery
 };
 
 ShardedTrainer::Impl::Impl(Backend& backend, const Dataset& data, const SharedHeldOut& test,
@@ -94,8 +92,6 @@ ShardedTrainer::Impl::Impl(Backend& backend, const Dataset& data, const SharedHe
       test_(test),
       validation_(validation),
       warm_start_(warm_start) {
-  CONCERTO_CHECK(!sharding.is_partitioned || node_options(options, sharding).schedule != ScheduleKind::kAlternating,
-                 "users are partitioned that all workers read");
   run_.take_plan(shard_plan(data, run_.options, sharding));
   run_.holdings = std::make_shared<Holdings>(run_.plan, run_.options);
   take_entries(run_.plan, sharding.rank);
@@ -119,11 +115,8 @@ void ShardedTrainer::Impl::make_tables() {
 }
 
 void ShardedTrainer::Impl::release_entries() {
-  for (TrainedTable* table : {&run_.users, &run_.items}) {
-    table->ratings.reset();
-    table->entries = {};
-    table->taken = {};
-  }
+  drop_interactions(run_.users);
+  drop_interactions(run_.items);
   run_.test.taken = {};
   run_.validation.taken = {};
   run_.test.resident = {};
@@ -131,120 +124,130 @@ void ShardedTrainer::Impl::release_entries() {
   release_freed_memory();
 }
 
-/// Where reading fails, own users stay as they were, for salvage(). Unknown users' entries go to the first rank.
+/// Where reading fails, the entries of the home side stay as they were, for salvage(). Unknown users' entries go to the
+/// first rank.
 void ShardedTrainer::Impl::take_entries(const ShardPlan& plan, Rank place) {
-  run_.items.ratings.reset();
-  run_.items.entries = {};
-  run_.items.taken = {};
-  const std::vector<RowRange> users = owned_rows(plan.users, place);
-  const LocalRows numbers = run_.sharding.is_partitioned ? local_row_mapping(run_.backend, users, plan.users.rows,
-                                                                             run_.options.traits().has_row_rates)
-                                                         : LocalRows();
-  CompressedMatrix of_users =
-      numbers.spread(run_.data.local_rows(run_.model_side(Side::kUsers), users), users, plan.users.rows);
-  std::vector<RowRange> items = owned_rows(plan.items, place);
-  if (run_.sharding.is_partitioned)
-    run_.item_counts =
-        counted_entries(run_.data, run_.objective, std::exchange(items, {}), run_.model_side(Side::kItems));
-  if (run_.sharding.is_partitioned && run_.device != nullptr)
-    run_.item_counts_on_device = run_.device->load_counts(run_.item_counts, plan.users.rows);
-  run_.items.taken = run_.data.rows(run_.model_side(Side::kItems), items);
+  const Side home = run_.sharding.home;
+  const auto numbers_of = [&](Side side) {
+    if (!run_.is_partitioned(side)) return LocalRows();
+    return local_row_mapping(run_.backend, owned_rows(plan.of(side), place), plan.of(side).rows,
+                             run_.options.traits().has_row_rates);
+  };
   for (const auto& [whole, part] : {std::pair(&test_, &run_.test), std::pair(&validation_, &run_.validation)}) {
     if (!whole->is_there()) continue;
     part->resident = {};
-    if (run_.sharding.is_transposed) {
-      load_item_share(run_, *whole, plan, place, numbers, *part);
-    } else {
-      part->taken = whole->of_users(users, place == 0, numbers);
-    }
+    part->taken = whole->of_users(owned_rows(plan.users, place), place == 0, numbers_of(Side::kUsers));
     part->own = &part->taken;
   }
-  run_.users.ratings.reset();
-  run_.users.entries = {};
-  run_.users.taken = std::move(of_users);
-  run_.users.numbers = numbers;
-  if (run_.users.store.exists()) run_.users.store.renumber(numbers);
-  for (const Side side : {Side::kUsers, Side::kItems}) {
-    TrainedTable& mine = run_.table(side);
-    mine.own = owned_rows(plan.of(side), place);
-    mine.entries = mine.taken.view();
-    mine.ratings = run_.backend.load_ratings(mine.entries);
+  for (const Side side : {other_side(home), home}) {
+    if (side != home || run_.has_mirrors()) drop_interactions(run_.table(side));
+    load_interactions(run_, side, owned_rows(plan.of(side), place), numbers_of(side));
   }
 }
 
+void ShardedTrainer::Impl::end_way() {
+  if (way_ == nullptr) return;
+  last_moves_ = way_->facts();
+  if (MirrorCopy mirrors = way_->release_mirrors(); mirrors.rows != nullptr) run_.last_mirrors = std::move(mirrors);
+  way_.reset();
+}
+
+/// Mirrors change the entries, so their way always reads them anew.
 void ShardedTrainer::Impl::take_share(const ShardedOptions& sharding) {
   ShardPlan plan = shard_plan(run_.data, run_.options, sharding);
   const bool is_same = sharding.rank == run_.sharding.rank && sharding.ranks == run_.sharding.ranks &&
                        plan.users.owners == run_.plan.users.owners && plan.items.owners == run_.plan.items.owners;
   if (!is_same || run_.items.ratings == nullptr) {
-    if (way_ != nullptr) last_moves_ = way_->facts();
-    if (!sharding.only_concludes) way_.reset();  // a device need not have room for both shares
-    take_entries(plan, sharding.rank);
+    if (!sharding.only_concludes) end_way();  // a device need not have room for both shares
+    if (!run_.has_mirrors()) take_entries(plan, sharding.rank);
   }
   run_.plan = std::move(plan);
   run_.sharding = sharding;
   run_.data.drop_pages();
 }
 
-void ShardedTrainer::Impl::save_initial(std::vector<EpochBlock> users) {
-  if (users.empty()) return;
-  std::vector<RowRange> rows;
-  for (const EpochBlock& block : users) add_rows(rows, run_.plan.users.blocks[block.block]);
-  run_.holdings->save(
-      std::move(users),
-      start_values(run_.options, run_.model_side(Side::kUsers), run_.lengths(Side::kUsers), warm_start_, rows), {});
+void ShardedTrainer::Impl::save_initial(std::span<const EpochBlock> blocks) {
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    std::vector<EpochBlock> of_side;
+    std::ranges::copy_if(blocks, std::back_inserter(of_side),
+                         [side](const EpochBlock& one) { return one.side == side; });
+    std::vector<RowRange> rows;
+    for (const EpochBlock& block : of_side) add_rows(rows, run_.plan.of(side).blocks[block.block]);
+    if (rows.empty()) continue;
+    run_.holdings->save(std::move(of_side), start_values(run_.options, side, run_.lengths(side), warm_start_, rows),
+                        {});
+  }
 }
 
-/// Initial values are the solution for no items: they are drawn again.
-void ShardedTrainer::Impl::recompute(std::span<const EpochBlock> users) {
-  std::vector<EpochBlock> initial;
-  std::vector<EpochBlock> solved;
-  for (const EpochBlock& block : users) (block.epoch == 0 ? initial : solved).push_back(block);
-  save_initial(std::move(initial));
-  training_->recompute_users(solved);
+/// Initial values are drawn again. Mirrors restore those of a warm start, which a worker has only of its first rows.
+void ShardedTrainer::Impl::recompute(std::span<const RecoveryPlan::Missing> lost, const RecoveryLayout& layout,
+                                     const data::Team& team) {
+  std::map<std::uint32_t, std::vector<EpochBlock>> own_by_epoch;
+  for (const auto& [block, owner] : lost) {
+    std::vector<EpochBlock>& own = own_by_epoch[block.epoch];
+    if (owner == team.index()) own.push_back(block);
+  }
+  for (const auto& [epoch, own] : own_by_epoch) {
+    if (epoch == 0 && (!run_.has_mirrors() || layout.draws_start)) {
+      save_initial(own);
+    } else if (run_.has_mirrors()) {
+      recompute_mirrored(epoch, own, layout, team);
+    } else if (!own.empty()) {
+      training_->recompute_home_blocks(own);
+    }
+  }
   run_.data.drop_pages();
+}
+
+void ShardedTrainer::Impl::recompute_mirrored(std::uint32_t epoch, std::span<const EpochBlock> own,
+                                              const RecoveryLayout& layout, const data::Team& team) {
+  Holdings& holdings = *run_.holdings;
+  SpreadFactors factors{run_.plan};
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    TableShards& shards = side == Side::kUsers ? factors.plan.users : factors.plan.items;
+    std::ranges::transform(layout.owners_of(side), shards.owners.begin(),
+                           [&](Rank owner) { return layout.staying[owner]; });
+    factors.priors.at(static_cast<std::size_t>(side)) = &run_.priors(side);
+  }
+  for (const EpochBlock& block : own)
+    add_rows(factors.lost_rows(block.side), run_.plan.of(block.side).blocks[block.block]);
+  factors.read_block = [&](Side side, std::uint32_t b) {
+    // Within an epoch, only the next version of a block may be left.
+    return holdings.copy_of({side, b, holdings.has({side, b, epoch}) ? epoch : epoch + 1});
+  };
+  const bool is_best = run_.options.stop_after > 0 && run_.kept_mirrors.epoch == epoch;
+  factors.mirrors = is_best || run_.last_mirrors.rows == nullptr ? run_.kept_mirrors : run_.last_mirrors;
+  const auto made =
+      recompute_lost_blocks({run_.backend, run_.data, run_.settled_options(), run_.sharding.home}, factors, team);
+  for (const EpochBlock& block : own) holdings.save({block}, made.at(static_cast<std::size_t>(block.side)), {});
 }
 
 void ShardedTrainer::Impl::restore(const ShardedOptions& sharding, const RecoveryPlan& plan, Rank place,
                                    std::string_view progress) {
   Training::Progress parsed = Training::parse_progress(progress);
   take_share(sharding);
+  if (run_.has_mirrors()) take_entries(run_.plan, sharding.rank);
   if (way_ == nullptr) way_ = make_way();
+  way_->forget_mirrors();
   training_->set_strategy(*way_);
   training_->apply_data_stats(parsed.mean, parsed.values);
   training_->restore(plan, place, std::move(parsed));
-  const auto leave_out_solved = [&](TableShards& shards, std::span<const std::uint32_t> clocks) {
-    std::vector<bool> is_solved(clocks.size());
-    for (std::size_t b = 0; b < clocks.size(); ++b) is_solved[b] = clocks[b] > plan.standing.epoch;
-    deal_rounds(shards, sharding.ranks, sharding.rounds, is_solved);
-  };
-  leave_out_solved(run_.plan.users, plan.user_clocks);
-  leave_out_solved(run_.plan.items, plan.item_clocks);
-  is_amid_epoch_ = true;
 }
 
-void ShardedTrainer::Impl::measure(std::uint32_t epoch, bool stop, bool adjourn) {
-  if (std::exchange(is_amid_epoch_, false)) {
-    for (TableShards* shards : {&run_.plan.users, &run_.plan.items})
-      deal_rounds(*shards, run_.plan.ranks, run_.plan.rounds);
-  }
-  training_->measure(epoch, stop, adjourn);
-}
-
-/// Partitioned users that come from a checkpoint have no replicas during the first epoch. The checkpoint has them.
+/// Partitioned rows that come from a checkpoint have no replicas during the first epoch. The checkpoint has them.
 void ShardedTrainer::Impl::save_start(std::span<const Rank> successors) {
   const std::uint32_t epoch = training_->recovery_status().epoch;
   const auto save = [&](std::vector<EpochBlock> blocks, const RowStore& store) {
     run_.holdings->save(std::move(blocks), store.factors(), store.rates());
   };
-  save(blocks_of_owner(run_.plan, Side::kItems, kNoRank, epoch), run_.items.store);
-  if (run_.options.traits().solves_rows) return;
-  save(users_before(run_, 0, epoch), run_.users.store);
+  const Side other = other_side(run_.sharding.home);
+  save(blocks_of_owner(run_.plan, other, kNoRank, epoch), run_.table(other).store);
+  save(blocks_before(run_, 0, epoch), run_.home().store);
   for (const Rank distance : successors) {
     if (!run_.sharding.is_partitioned) {
-      save(users_before(run_, distance, epoch), run_.users.store);
+      save(blocks_before(run_, distance, epoch), run_.home().store);
     } else if (epoch == 0) {
-      save_initial(users_before(run_, distance, epoch));
+      save_initial(blocks_before(run_, distance, epoch));
     }
   }
   release_freed_memory();
@@ -252,40 +255,36 @@ void ShardedTrainer::Impl::save_start(std::span<const Rank> successors) {
 }
 
 ReplicaExchange ShardedTrainer::Impl::save_epoch(std::uint32_t epoch, std::span<const Rank> successors) {
+  // Sending replicas through the host takes far longer than an epoch on a GPU.
+  constexpr std::uint32_t kEpochsPerReplica = 8;
   training_->end_steps();
+  if (run_.is_in_place() && epoch % kEpochsPerReplica != 0 && epoch < run_.options.epochs) return {};
   Holdings& holdings = *run_.holdings;
   const std::uint32_t best = training_->kept_epoch();
-  holdings.recycle([&](const EpochBlock& block) { return block.epoch + 1 < epoch && block.epoch != best; });
-  if (keeps_last_items()) return {};
+  const std::uint32_t oldest = epoch - std::min(epoch, run_.is_in_place() ? kEpochsPerReplica : 1);
+  holdings.recycle([&](const EpochBlock& block) { return block.epoch < oldest && block.epoch != best; });
   if (run_.device == nullptr) {  // A GPU has them in its table, and then in EpochStartCopy.
-    holdings.save(blocks_of_owner(run_.plan, Side::kItems, kNoRank, epoch), run_.items.store.factors(),
-                  run_.items.store.rates());
+    const Side other = other_side(run_.sharding.home);
+    const RowStore& store = run_.table(other).store;
+    holdings.save(blocks_of_owner(run_.plan, other, kNoRank, epoch), store.factors(), store.rates());
   }
   ReplicaExchange exchange;
-  if (run_.options.traits().solves_rows) return exchange;
-  exchange.own = holdings.save(users_before(run_, 0, epoch), run_.users.store.factors(), run_.users.store.rates());
+  exchange.own = holdings.save(blocks_before(run_, 0, epoch), run_.home().store.factors(), run_.home().store.rates());
   for (const Rank distance : successors)
-    exchange.others.push_back(holdings.room_for(users_before(run_, distance, epoch)));
+    exchange.others.push_back(holdings.room_for(blocks_before(run_, distance, epoch)));
   return exchange;
 }
 
 std::unique_ptr<ShardedWay> ShardedTrainer::Impl::make_way() {
-  if (run_.sharding.only_concludes) return make_alternating_way(run_);  // which holds nothing, and can settle users
-  switch (node_options(run_.options, run_.sharding).schedule) {
-    case ScheduleKind::kRotating:
-      return make_rotating_way(run_);
-    case ScheduleKind::kSumming:
-      return make_summing_way(run_);
-    case ScheduleKind::kAlternating:
-      break;
-  }
-  return make_alternating_way(run_);
+  // A trainer that only concludes takes the way that holds nothing, and can settle users.
+  const bool rotates = !run_.options.traits().solves_rows && !run_.sharding.only_concludes;
+  return rotates ? make_rotating_way(run_, link_) : make_mirroring_way(run_, link_);
 }
 
 void ShardedTrainer::Impl::adopt(FactorTable users, FactorTable items, bool are_users_apart) {
   if (way_ == nullptr) way_ = make_way();
   training_->set_strategy(*way_);
-  run_.are_users_apart = are_users_apart;
+  run_.is_home_apart = are_users_apart;
   make_tables();
   run_.users.store.assign(std::move(users));
   run_.items.store.assign(std::move(items));
@@ -299,10 +298,9 @@ void ShardedTrainer::Impl::prepare_result() {
   const bool is_solved_anew = training_->restore_best_epoch([&] {
     // Solving them twice would give other bytes. Partitioned users are not worth a second copy for that.
     if (run_.sharding.is_elastic && !is_partitioned) training_->save_best_blocks(Side::kUsers);
-    if (run_.sharding.is_elastic && run_.sharding.is_transposed) training_->save_best_blocks(Side::kItems);
   });
   gathered_users_ = std::vector<float>();
-  if (is_partitioned || !(run_.are_users_apart || is_solved_anew)) return;
+  if (is_partitioned || !(run_.is_home_apart || is_solved_anew)) return;
   const std::size_t floats = packed_floats(run_.shape(Side::kUsers), false);
   gathered_users_.resize(run_.plan.users.rows * floats);
   for (const RowRange rows : run_.users.own) {
@@ -329,12 +327,22 @@ void ShardedTrainer::Impl::measure_result() {
   training_->evaluate_result();
 }
 
-/// A worker that joins has drawn users of its own, which would only take the room of those that it is about to get.
+/// A worker that joins has drawn rows of its own, which would only take the room of those that it is about to get.
 void ShardedTrainer::Impl::suspend() {
   make_tables();
   gathered_users_ = std::vector<float>();
-  if (!training_->has_data_stats()) run_.users.stamp(run_.users.all_rows(), kNoClock);
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    if (training_->has_data_stats() || (side != run_.sharding.home && !run_.has_mirrors())) continue;
+    run_.table(side).stamp(run_.table(side).all_rows(), kNoClock);
+  }
   training_->suspend();
+  if (run_.has_mirrors()) end_way();
+}
+
+std::vector<TableRows> table_rows(Side side, std::span<const RowRange> ranges) {
+  std::vector<TableRows> all;
+  for (const RowRange rows : ranges) all.push_back({side, rows});
+  return all;
 }
 
 ShardedTrainer::ShardedTrainer(Backend& backend, const Dataset& data, const SharedHeldOut& test,
@@ -346,27 +354,14 @@ ShardedTrainer::~ShardedTrainer() = default;
 const ShardPlan& ShardedTrainer::plan() const noexcept {
   return impl_->run_.plan;
 }
-ShardPlan ShardedTrainer::model_plan() const {
-  ShardPlan plan = impl_->run_.plan;
-  if (impl_->run_.sharding.is_transposed) std::swap(plan.users, plan.items);
-  return plan;
-}
-Side ShardedTrainer::model_side(Side side) const noexcept {
-  return impl_->run_.model_side(side);
-}
 bool ShardedTrainer::has_entries() const noexcept {
   return impl_->run_.users.entries.rows > 0;
 }
-void ShardedTrainer::measure_with(const data::Team& team) {
-  impl_->run_.team = team;
-}
 RankShare ShardedTrainer::share() const {
   const TrainingRun& run = impl_->run_;
-  if (run.sharding.is_transposed) {
-    const auto read = std::make_shared<const CompressedMatrix>(run.data.rows(Side::kUsers, run.items.own));
-    return {read->view(), {}, run.test.own, run.test.whole, run.validation.own, {}, read};
-  }
-  return {run.users.entries, run.items.entries, run.test.own, run.test.whole, run.validation.own, run.users.numbers};
+  const std::vector<RowRange> users = owned_rows(run.plan.users, run.sharding.rank);
+  return {run.users.numbers.spread(run.data.local_rows(Side::kUsers, users), users, run.plan.users.rows),
+          run.validation.own, run.users.numbers};
 }
 const Objective& ShardedTrainer::objective() const noexcept {
   return impl_->run_.objective;
@@ -395,11 +390,14 @@ std::uint32_t ShardedTrainer::tie(Continuity continuity) {
   impl_->training_->set_checkpointing(std::move(continuity));
   return impl_->training_->next_epoch();
 }
-const ShardedWay& ShardedTrainer::exchange_through(std::function<bool()> has_link_failed, NodeOptions& node) {
-  CONCERTO_CHECK(!has_link_failed || impl_->run_.device != nullptr, "only a GPU exchanges in place");
-  impl_->run_.has_link_failed = std::move(has_link_failed);
-  if (!impl_->run_.sharding.only_concludes) impl_->way_->fit_schedule(node);
-  return *impl_->way_;
+void ShardedTrainer::connect(WorkerLink link) {
+  CONCERTO_CHECK(!link.has_failed || is_on_gpu(), "only a GPU exchanges in place");
+  impl_->run_.has_link_failed = link.has_failed;
+  impl_->link_ = std::move(link);
+  impl_->way_->forget_peers();
+}
+bool ShardedTrainer::is_on_gpu() const noexcept {
+  return impl_->run_.device != nullptr;
 }
 Exchange ShardedTrainer::facts() {
   return impl_->training_->prepare_data_stats();
@@ -407,20 +405,19 @@ Exchange ShardedTrainer::facts() {
 void ShardedTrainer::take_facts() {
   impl_->training_->apply_data_stats();
 }
-void ShardedTrainer::begin_sweep(std::uint32_t epoch, Side side) {
+std::vector<SweepRound> ShardedTrainer::begin_sweep(std::uint32_t epoch, Side side) {
   impl_->timed([&] { impl_->training_->begin_sweep(epoch, side); });
+  return impl_->way_->rounds();
+}
+void ShardedTrainer::sweep_now(std::uint32_t epoch, Side side) {
+  begin_sweep(epoch, side);
+  impl_->way_->run_rounds_now(epoch, side);
 }
 void ShardedTrainer::run_step(const StepId& step) {
   impl_->timed([&] { impl_->way_->run_step(step); });
 }
-void ShardedTrainer::solve_systems(const StepId& step) {
-  impl_->timed([&] { impl_->way_->solve_systems(step); });
-}
 void ShardedTrainer::install(const StepId& step) {
   impl_->timed([&] { impl_->way_->install(step); });
-}
-void ShardedTrainer::install_block(const BlockPass& pass) {
-  impl_->timed([&] { impl_->way_->install_block(pass); });
 }
 void ShardedTrainer::end_steps() {
   impl_->timed([&] { impl_->training_->end_steps(); });
@@ -429,10 +426,10 @@ void ShardedTrainer::confirm_steps() noexcept {
   impl_->training_->confirm_steps();
 }
 void ShardedTrainer::measure(std::uint32_t epoch, bool stop, bool adjourn) {
-  impl_->timed([&] { impl_->measure(epoch, stop, adjourn); });
+  impl_->timed([&] { impl_->training_->measure(epoch, stop, adjourn); });
 }
 bool ShardedTrainer::decide(std::uint32_t epoch) {
-  if (impl_->keeps_last_items() && !holdings().blocks().empty()) {
+  if (impl_->run_.options.traits().solves_rows && !holdings().blocks().empty()) {
     holdings().drop([](const EpochBlock&) { return true; });
     release_freed_memory();
   }
@@ -448,9 +445,8 @@ void ShardedTrainer::take_result() {
   impl_->timed([&] { impl_->training_->apply_result_metrics(); });
 }
 std::vector<TableRows> ShardedTrainer::own_rows() const {
-  std::vector<TableRows> own;
-  for (const RowRange rows : impl_->run_.items.own) own.push_back({Side::kItems, rows});
-  for (const RowRange rows : impl_->run_.users.own) own.push_back({Side::kUsers, rows});
+  std::vector<TableRows> own = table_rows(Side::kItems, impl_->run_.items.own);
+  own.append_range(table_rows(Side::kUsers, impl_->run_.users.own));
   return own;
 }
 std::vector<TableRows> ShardedTrainer::changed_rows(const StepId& step) const {
@@ -466,14 +462,11 @@ const FactorTable& ShardedTrainer::own_host_rows(Side side) const {
   const TrainedTable& table = impl_->run_.table(side);
   return table.store.with_current_rows(table.own);
 }
-std::vector<PartialGather> ShardedTrainer::partials(const StepId& step) {
-  return impl_->way_->partials(step);
+Transfer& ShardedTrainer::transfer(const StepId& step) {
+  return impl_->way_->transfer(step);
 }
-Exchange ShardedTrainer::rows(const StepId& step) {
-  return impl_->way_->rows(step);
-}
-std::span<std::byte> ShardedTrainer::block(const BlockPass& pass) {
-  return impl_->way_->block(pass);
+std::vector<std::uint64_t> ShardedTrainer::digests_of_rounds() const {
+  return impl_->way_->digests_of_rounds();
 }
 Exchange ShardedTrainer::sums() {
   return impl_->training_->sums();
@@ -485,9 +478,8 @@ const EpochRecord& ShardedTrainer::last_epoch() const {
   return impl_->training_->last_epoch();
 }
 TrainResult ShardedTrainer::finish() {
-  impl_->last_moves_ = moves();
-  impl_->way_.reset();
-  if (impl_->run_.sharding.is_partitioned) impl_->training_->collect_kept_users();
+  impl_->end_way();
+  impl_->training_->collect_kept_rows();
   return impl_->training_->finish();
 }
 bool ShardedTrainer::has_facts() const noexcept {
@@ -521,8 +513,9 @@ void ShardedTrainer::take_facts(std::string_view progress) {
   const Training::Progress parsed = Training::parse_progress(progress);
   impl_->training_->apply_data_stats(parsed.mean, parsed.values);
 }
-void ShardedTrainer::recompute(std::span<const EpochBlock> users) {
-  impl_->recompute(users);
+void ShardedTrainer::recompute(std::span<const RecoveryPlan::Missing> lost, const RecoveryLayout& layout,
+                               const data::Team& team) {
+  impl_->recompute(lost, layout, team);
 }
 void ShardedTrainer::restore(const ShardedOptions& sharding, const RecoveryPlan& plan, Rank place,
                              std::string_view progress) {
@@ -547,7 +540,13 @@ std::uint32_t ShardedTrainer::kept_epoch() const noexcept {
   return impl_->training_->kept_epoch();
 }
 Salvage ShardedTrainer::salvage() {
+  if (impl_->run_.has_mirrors()) impl_->end_way();
   return impl_->training_->salvage();
+}
+MirrorCopy ShardedTrainer::result_mirrors() const {
+  const TrainingRun& run = impl_->run_;
+  const bool is_kept = run.kept_mirrors.rows != nullptr && run.kept_mirrors.epoch == kept_epoch();
+  return is_kept || run.last_mirrors.rows == nullptr ? run.kept_mirrors : run.last_mirrors;
 }
 double ShardedTrainer::compute_seconds() const noexcept {
   return impl_->compute_seconds_;

@@ -1,18 +1,15 @@
-// One rank's part of a training by many: what its node's compute effects do, over a backend that holds a copy of both
-// tables and the entries of the rank's own rows.
+// One rank's part of a training by many: what its node's compute effects do, over a backend that holds its rows, the
+// copies that it needs and the entries of the rank's own rows.
 //
-// als and subspace: every rank owns blocks of both tables (shards.hpp). It solves its own rows against its copy of the
-// other side, gives them to the others and takes theirs, so that all copies are equal at each end of a half-sweep, and
-// factors do not depend on the number of ranks (als with cholesky, subspace: to the byte on the cpu).
-// als where the Gram partials of items are fewer bytes than users' factors (collective.hpp): a rank keeps its users to
-// itself, partial systems of items are summed by their owners, items are equal everywhere; factors depend on the number
-// of ranks in their last bits.
-// als with Collective::kProducts: likewise, but the items are solved by distributed conjugate gradient.
+// Solvers that solve rows: every row has one owner, and the others have mirrors (mirroring_way.cpp). If every row is
+// mirrored and none is wide, the factors do not depend on the number of ranks (als with cholesky, subspace: to the byte
+// on the cpu). Otherwise they depend on it in their last bits.
 // sgd: every rank owns blocks of users and trains on their entries; parts of the items go round (rotation.hpp)
 // with all their state. Items are equal everywhere after an epoch; users' rows are current on their owners, and
 // everywhere in the result unless they are partitioned. Factors depend on the number of ranks, and on nothing else.
 // Sums over rows are made a chunk each and added along the tree of chunks by every rank alike, so that what is decided
-// from them is the same everywhere. Nothing here communicates: buffers and their layout are handed to the driver.
+// from them is the same everywhere. The buffers of rounds are handed to the driver. Only what happens outside
+// the rounds of a sweep, such as filling the mirrors at first, goes through `WorkerLink`.
 #pragma once
 
 #include <cstddef>
@@ -25,17 +22,18 @@
 #include <string_view>
 #include <vector>
 
+#include "base/team.hpp"
 #include "cluster/recovery/holdings.hpp"
 #include "cluster/sync/node.hpp"
-#include "comm/communicator.hpp"
+#include "cluster/sync/transfer.hpp"
 #include "compute/backend.hpp"
 #include "data/dataset.hpp"
 #include "train/adopted_course.hpp"
-#include "train/collective.hpp"
 #include "train/salvage.hpp"
 #include "train/shards.hpp"
 #include "train/state.hpp"
 #include "train/trainer.hpp"
+#include "train/training_run.hpp"
 
 namespace concerto {
 
@@ -56,35 +54,38 @@ struct ReplicaExchange {
 
 /// Parts of the items to a rank in the rotation of sgd: one is worked on while the other travels.
 inline constexpr std::uint32_t kPartsPerRank = 2;
-[[nodiscard]] Rotation rotation_of(const TrainOptions& options, const ShardedOptions& sharding);
 
-/// The node's part of the options of a run: ranks, epochs and the schedule that goes with the solver.
+/// The node's part of the options of a run: ranks, epochs and the number of sweeps.
 [[nodiscard]] NodeOptions node_options(const TrainOptions& options, const ShardedOptions& sharding);
 
 /// Steps of a half-sweep: as many as fine exchanges like, but none that is short both in computing and in sending,
 /// beside which handing rows over would be felt (2 ranks over loopback, ML-1M, f = 64: 16 steps wait 12 % of the time,
 /// 8 steps 9 %). A pure function of the shapes.
-[[nodiscard]] std::uint32_t best_rounds(const TrainOptions& options, const RowLengths& users, const RowLengths& items,
+[[nodiscard]] std::uint32_t best_rounds(const TrainOptions& options, RowIndex users, RowIndex items, EntryIndex entries,
                                         Rank ranks);
+
+/// How a trainer reaches the other workers outside the rounds of a sweep. Its calls block the compute thread.
+struct WorkerLink {
+  data::Team team;
+  std::function<void(Transfer&)> exchange;
+  /// If this is set, buffers are exchanged in GPU memory. It returns whether such an exchange has failed.
+  std::function<bool()> has_failed{};
+};
 
 /// What moves between ranks.
 struct MoveFacts {
-  std::string schedule;                     ///< "alternating", "summing", "rotating"
-  std::string words;                        ///< what moves how, and what another way would cost where there is one
+  std::string schedule;                     ///< "alternating" or "rotating"
+  std::string words;                        ///< what moves how
   std::uint32_t rounds = 0;                 ///< steps of a rank in a sweep
   LoadFacts load;                           ///< predicted, in the solver's units
-  std::uint64_t least_bytes_per_epoch = 0;  ///< that a rank can send of rows, for equal shares
+  std::uint64_t least_bytes_per_epoch = 0;  ///< that this rank must send of rows and sums
 };
 
-/// What a rank keeps of the data: views whose rows of others are empty.
+/// The entries of a rank's users. The rows of other users are empty.
 struct RankShare {
-  CompressedRows by_user;
-  CompressedRows by_item;         ///< without entries where users are partitioned
-  const HeldOut* test = nullptr;  ///< own users'; unknown users' on rank 0. nullptr: there is no test part
-  HeldOutFacts whole_test;
-  const HeldOut* validation = nullptr;  ///< as `test`
+  CompressedMatrix by_user;
+  const HeldOut* validation = nullptr;  ///< own users'; unknown users' on rank 0. nullptr: there is no such part
   LocalRows user_numbers = {};          ///< of the users in these matrices; global unless users are partitioned
-  std::shared_ptr<const CompressedMatrix> memory = {};  ///< of `by_user`, unless the trainer has it
 };
 
 /// Rows of one of the tables.
@@ -93,10 +94,9 @@ struct TableRows {
   RowRange rows;
 };
 
+[[nodiscard]] std::vector<TableRows> table_rows(Side side, std::span<const RowRange> ranges);
+
 class ShardedWay;
-namespace data {
-class Team;
-}
 
 class ShardedTrainer {
  public:
@@ -109,10 +109,7 @@ class ShardedTrainer {
   ~ShardedTrainer();
 
   [[nodiscard]] const ShardPlan& plan() const noexcept;
-  /// The same with the model's sides. See ShardedOptions::is_transposed.
-  [[nodiscard]] ShardPlan model_plan() const;
-  [[nodiscard]] Side model_side(Side side) const noexcept;
-  /// If the trainer is transposed, this reads the interactions of its users.
+  /// This reads the entries again.
   [[nodiscard]] RankShare share() const;
   [[nodiscard]] bool has_entries() const noexcept;
 
@@ -126,18 +123,16 @@ class ShardedTrainer {
   /// Before the first epoch, alike on all ranks. Returns the node's first_epoch.
   std::uint32_t tie(Continuity continuity);
 
-  /// For Concerto's own driver, before the first effect. With `has_link_failed`, the exchange buffers of steps are in
-  /// GPU memory; without it they are in host memory, as they are at first. Sets the rounds of `node` to match.
-  const ShardedWay& exchange_through(std::function<bool()> has_link_failed, NodeOptions& node);
-  /// Likewise. A transposed trainer exchanges ranked lists through `team` while it measures.
-  void measure_with(const data::Team& team);
+  /// Before the first effect, and again after every change of members. Only mirrors, wide rows and partitioned items
+  /// need a link.
+  void connect(WorkerLink link);
+  [[nodiscard]] bool is_on_gpu() const noexcept;
 
   // The node's compute effects, one at a time.
-  void begin_sweep(std::uint32_t epoch, Side side);
+  /// Returns the rounds of the sweep.
+  std::vector<SweepRound> begin_sweep(std::uint32_t epoch, Side side);
   void run_step(const StepId& step);
-  void solve_systems(const StepId& step);
   void install(const StepId& step);
-  void install_block(const BlockPass& pass);
   /// With buffers in GPU memory, these two come before measure(), with a barrier of all workers between them.
   void end_steps();
   void confirm_steps() noexcept;
@@ -175,14 +170,13 @@ class ShardedTrainer {
   /// The same, but only the rows that this worker owns are sure to be current.
   [[nodiscard]] const FactorTable& own_host_rows(Side side) const;
 
-  /// The partial systems of a round, a gather to each rank in their order. This rank's are there once run_step is done;
-  /// solve_systems takes the others'.
-  [[nodiscard]] std::vector<PartialGather> partials(const StepId& step);
-  /// The rows of a round. Own rows are in the buffer once run_step (solve_systems) is done, the others' may be
-  /// installed once the exchange is.
-  [[nodiscard]] Exchange rows(const StepId& step);
-  /// A part's place, to be sent from once run_step is done with it or received into.
-  [[nodiscard]] std::span<std::byte> block(const BlockPass& pass);
+  /// The pieces of a round. Own ones are in the buffer once run_step is done, the others' may be installed once the
+  /// exchange is.
+  [[nodiscard]] Transfer& transfer(const StepId& step);
+  /// See ShardedWay::digests_of_rounds.
+  [[nodiscard]] std::vector<std::uint64_t> digests_of_rounds() const;
+  /// Does the effects of a whole sweep, with the link's exchange.
+  void sweep_now(std::uint32_t epoch, Side side);
   [[nodiscard]] Exchange sums();
   [[nodiscard]] Exchange result();
 
@@ -194,10 +188,11 @@ class ShardedTrainer {
 
   // Where members change (recovery.hpp).
   [[nodiscard]] Holdings& holdings() noexcept;
-  /// Where users are apart, before the first step: saves what save_epoch() and the exchange of replicas would have.
+  /// With sgd, before the first step: saves what save_epoch() and the exchange of replicas would have.
   void save_start(std::span<const Rank> successors);
-  /// Where users are apart, before measure(): saves what the next epoch overwrites and a loss would call for, which is
-  /// the items and with sgd own users. Drops what is older than the epoch before, but for the best.
+  /// With sgd, before measure(): saves what the next epoch overwrites and a loss would call for, and drops what is
+  /// older than the epoch before, but for the best. GPUs that exchange in place keep this on the device, and return
+  /// replicas only in some epochs.
   [[nodiscard]] ReplicaExchange save_epoch(std::uint32_t epoch, std::span<const Rank> successors);
   /// Between any two effects, once no exchange touches a buffer: all whole blocks go to holdings(). Until restore() no
   /// effect is possible, but salvage() is.
@@ -205,13 +200,13 @@ class ShardedTrainer {
   [[nodiscard]] Standing standing() const;
   /// All but blocks that another rank needs to be as far as this one: facts of the data, records, decisions.
   [[nodiscard]] std::string encode_progress() const;
-  /// While suspended: solves these users, in order, from the items of their epochs, which are held; and holds them.
-  /// Needs the facts. Error{kCorrupt} where their entries are damaged.
-  void recompute(std::span<const EpochBlock> users);
+  /// While suspended: makes the blocks that `lost` lists for this member, and holds them. All members of `team` call
+  /// this together. `layout` says who holds the others. Needs the facts. Error{kCorrupt} where entries are damaged.
+  void recompute(std::span<const RecoveryPlan::Missing> lost, const RecoveryLayout& layout, const data::Team& team);
   /// Goes on as `plan` says, whose needs for `place` are held, with the share of `sharding`. Error{kCorrupt} where its
   /// entries are damaged; then it stays suspended.
   void restore(const ShardedOptions& sharding, const RecoveryPlan& plan, Rank place, std::string_view progress);
-  /// For plan() and share() alone, as after finish().
+  /// For plan() alone, as after finish(), or before adopt().
   void take_share(const ShardedOptions& sharding);
   /// After keep_adopted(): of the users only these blocks are what training has made.
   void limit_adopted_users(std::span<const RowRange> held);
@@ -227,6 +222,8 @@ class ShardedTrainer {
   /// once more, it costs a half-sweep over all users, whose entries are read a rank's share at a time. Error on
   /// divergence; Error{kCorrupt} where those entries are damaged.
   [[nodiscard]] Salvage salvage();
+  /// After finish() or salvage(): copies of other workers' rows that belong to the result, if there are any.
+  [[nodiscard]] MirrorCopy result_mirrors() const;
 
   /// Seconds in compute effects since the start: steps, measuring and all else that is not waiting for others.
   [[nodiscard]] double compute_seconds() const noexcept;

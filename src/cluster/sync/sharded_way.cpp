@@ -1,97 +1,149 @@
-// What several ways share: solving own rows.
+// What both ways share: the buffers of rounds, and metrics if the items are partitioned.
 #include "cluster/sync/sharded_way.hpp"
 
 #include <algorithm>
+#include <array>
+#include <ranges>
+#include <utility>
 
-#include "base/check.hpp"
+#include "base/checksum.hpp"
+#include "data/partition.hpp"
+#include "train/epoch_measures.hpp"
 
 namespace concerto {
 
-std::vector<PartialGather> ShardedWay::partials(const StepId&) {
-  CONCERTO_CHECK(false, "this way moves no partial systems");
-  return {};
-}
-void ShardedWay::solve_systems(const StepId&) {
-  CONCERTO_CHECK(false, "this way moves no partial systems");
-}
-std::span<std::byte> ShardedWay::block(const BlockPass&) {
-  CONCERTO_CHECK(false, "this way passes no blocks");
-  return {};
-}
-void ShardedWay::install_block(const BlockPass&) {
-  CONCERTO_CHECK(false, "this way passes no blocks");
+ShardedWay::ShardedWay(TrainingRun& run, const WorkerLink& link) : TrainingStrategy(run), link_(link) {
+  while (transfers_.size() < kRoundsInFlight) transfers_.emplace_back(run.backend, run.sharding.rank);
 }
 
-std::uint32_t rounds_in_place(RowIndex rows, Rank workers) {
-  constexpr RowIndex kRowsOfLaunch = 6144;  // The largest GPUs solve about 1,600 rows at a time.
-  return std::clamp<RowIndex>(rows / workers / kRowsOfLaunch, 1, kMostRoundsInPlace);
-}
-
-std::uint32_t ShardedWay::rounds_of(Side side) const {
-  return run_.is_in_place() ? rounds_in_place(run_.plan.of(side).rows, run_.sharding.ranks) : run_.sharding.rounds;
-}
-
-/// In place, the rounds of a worker have equal numbers of rows, so that an all-gather needs little padding.
-void ShardedWay::deal(Side side) {
-  if (!run_.is_in_place()) return;
-  TableShards& dealt = in_place_[static_cast<std::size_t>(side)] = run_.plan.of(side);
-  const std::uint32_t rounds = rounds_of(side);
-  const auto due_rows = [&](std::size_t b) { return dealt.rounds[b] < run_.plan.rounds ? dealt.blocks[b].size() : 0; };
-  std::vector<std::uint64_t> total(run_.sharding.ranks);
-  std::vector<std::uint64_t> before(run_.sharding.ranks);
-  for (std::size_t b = 0; b < dealt.blocks.size(); ++b) total[dealt.owners[b]] += due_rows(b);
-  for (std::size_t b = 0; b < dealt.blocks.size(); ++b) {
-    const Rank owner = dealt.owners[b];
-    const RowIndex rows = due_rows(b);
-    dealt.rounds[b] =
-        rows == 0 ? rounds : static_cast<std::uint32_t>((before[owner] + rows / 2) * rounds / total[owner]);
-    before[owner] += rows;
-  }
-}
-
-const TableShards& ShardedWay::shards(Side side) const {
-  return run_.is_in_place() ? in_place_[static_cast<std::size_t>(side)] : run_.plan.of(side);
-}
-
-void ShardedWay::solve_round(const StepId& step, RowSweep& sweep) {
-  TrainedTable& mine = run_.table(step.side);
-  const double most_work = run_.backend.work_per_second();
-  const WorkModel model = run_.solver()->work_model();
-  const std::vector<RowRange> all = calls_of_round(shards(step.side), run_.sharding.rank, step.round, most_work);
-  for (std::span<const RowRange> rest = all; !rest.empty();) {
-    std::size_t count = 0;
-    double work = 0.0;
-    do {  // A GPU solves scattered ranges in one launch.
-      const RowRange rows = mine.numbers.local(rest[count++]);
-      work += model.per_entry * static_cast<double>(mine.entries.offsets[rows.end] - mine.entries.offsets[rows.begin]) +
-              model.per_row * rows.size();
-    } while (run_.device != nullptr && count < rest.size() && work < most_work);
-    run_.solve(sweep, step.side, rest.first(count), run_.momentum);
-    for (const RowRange rows : rest.first(count)) {
-      run_.note_solved(step.side, rows);
-      mine.stamp(rows, step.epoch);
-      run_.advance(rows.size());
+std::vector<std::uint64_t> ShardedWay::digests_of_rounds() const {
+  std::vector<std::vector<std::uint64_t>> sizes(2 * std::size_t{run_.sharding.ranks});
+  for (std::uint32_t round = 0; round < rounds_.size(); ++round) {
+    if (!rounds_[round].exchanges) continue;
+    const RoundShape shape = shape_of(round);
+    for (std::size_t peer = 0; peer < run_.sharding.ranks; ++peer) {
+      sizes[2 * peer].push_back(shape.to[peer].size() * shape.width);
+      sizes[2 * peer + 1].push_back(shape.from[peer].size() * shape.width);
     }
-    run_.pace(work);
-    rest = rest.subspan(count);
+  }
+  std::vector<std::uint64_t> digests;
+  digests.reserve(sizes.size());
+  for (const std::vector<std::uint64_t>& of_rounds : sizes)
+    digests.push_back(checksum(std::as_bytes(std::span(of_rounds))));
+  return digests;
+}
+
+void ShardedWay::run_step(const StepId& step) {
+  Transfer& buffer = transfer(step);
+  compute(step, buffer.lay_out(shape_of(step.round), run_.is_in_place()));
+  buffer.release();
+  run_.advance(1);
+}
+
+void ShardedWay::install(const StepId& step) {
+  if (!transfer(step).is_awaited()) return;
+  take_up(step, transfer(step).acquire());
+  run_.advance(1);
+}
+
+void ShardedWay::run_rounds_now(std::uint32_t epoch, Side side) {
+  for (StepId step{epoch, side, 0}; step.round < rounds_.size(); ++step.round) {
+    run_step(step);
+    if (rounds_[step.round].exchanges && run_.sharding.ranks > 1) link_.exchange(transfer(step));
+    install(step);
   }
 }
 
-void ShardedWay::settle_users(RowSweep& sweep) {
-  for (const RowRange rows : run_.users.own) {
-    run_.solve(sweep, Side::kUsers, {&rows, 1}, 0.0);
-    if (run_.device != nullptr) run_.device->finish();
-    run_.users.read_solved(rows);
-    run_.advance(rows.size());
+std::span<const float> ShardedWay::move_now(const Route& route, const RowStore& source) {
+  Transfer& buffer = transfers_.front();
+  source.pack_listed(route.sent.rows(), buffer.lay_out(route.shape, run_.is_in_place()).data());
+  buffer.release();
+  if (run_.sharding.ranks > 1) link_.exchange(buffer);
+  run_.advance(1);
+  return buffer.acquire();
+}
+
+RowStore ShardedWay::fetch_items(RowRange rows) {
+  const RowStore& own = run_.items.store;
+  RowStore batch = RowStore::zeros(run_.backend, {rows.size(), run_.options.rank, run_.objective.biases});
+  const std::vector<RowIndex> all = rows_where({&rows, 1}, [](RowIndex) { return true; });
+  const Route route = route_to_all(own, run_.plan.items, run_.sharding, all, batch);
+  batch.unpack_listed(move_now(route, own).data(), route.received.rows());
+  return batch;
+}
+
+CompressedRows ShardedWay::seen_items() {
+  if (has_plain_user_entries()) return run_.users.entries;
+  const TrainedTable& users = run_.users;
+  if (seen_.offsets.empty() && ranks_items(run_.options))
+    seen_ = users.numbers.spread(run_.data.local_rows(Side::kUsers, users.own), users.own, run_.plan.users.rows);
+  return seen_.view();
+}
+
+void ShardedWay::visit_all_items(const VisitItems& visit) {
+  const RowIndex count = run_.plan.items.rows;
+  for (data::Share batch{0, std::min(run_.sharding.item_batches, count)}; batch.index < batch.count; ++batch.index) {
+    const RowRange rows{static_cast<RowIndex>(batch.begin(count)), static_cast<RowIndex>(batch.end(count))};
+    const RowStore table = fetch_items(rows);
+    visit(rows, table.buffer(), &table.with_current_biases());
   }
 }
 
-std::vector<TableRows> ShardedWay::own_rows_of_round(const StepId& step) const {
-  std::vector<TableRows> own;
-  for (const RowRange rows : rows_of_round(shards(step.side), run_.sharding.rank, step.round)) {
-    own.push_back({step.side, rows});
+/// The batches are copies, because the matrix may have gaps for the items of other workers.
+void ShardedWay::visit_own_items(const VisitItems& visit) {
+  const RowStore& own = run_.items.store;
+  BackendFloats packed(run_.backend, "a batch of items");
+  for (const RowRange bounds : cut_batches(run_.plan.items.rows, own.row_floats() * sizeof(float))) {
+    for (const RowRange rows : rows_within(run_.items.own, bounds)) {
+      RowStore table = RowStore::zeros(run_.backend, {rows.size(), run_.options.rank, run_.objective.biases});
+      const std::span<float> values = packed.resize(rows.size() * own.row_floats());
+      own.pack(std::array{RowRun{rows}}, values.data());
+      const RowList all = table.list(std::ranges::to<std::vector>(std::views::iota(RowIndex{0}, rows.size())));
+      table.unpack_listed(values.data(), all.rows());
+      visit(rows, table.buffer(), nullptr);
+      run_.advance(1);
+    }
   }
-  return own;
+}
+
+/// The users travel if they are fewer than the items, as a sample of them usually is. Each also takes its lists along.
+TopKResult ShardedWay::rank_together(const TopKQuery& query) {
+  const RowIndex items = run_.plan.items.rows;
+  if (2 * team().sum(query.rows.size()) >= items)
+    return rank_item_batches(run_.backend, query, items, std::bind_front(&ShardedWay::visit_all_items, this));
+  std::vector<RowIndex> rows(query.rows.begin(), query.rows.end());
+  for (RowIndex& row : rows) row = run_.users.numbers.global(row);
+  const RowStore& own = run_.users.store;
+  FactorTable users({static_cast<RowIndex>(rows.size()), run_.options.rank, run_.objective.biases});
+  unpack_rows(copy_to_host(run_.backend, own.read_listed(own.list(rows).rows()).floats()).data(), {0, users.rows()},
+              users, {});
+  return rank_at_owners(run_.backend, query, users, items, std::bind_front(&ShardedWay::visit_own_items, this), team());
+}
+
+void ShardedWay::measure_metrics(Scorer scorer, MeasuredPart& part, RowIndex one_in, MetricSums& sums) {
+  if (!run_.is_partitioned(Side::kItems)) return TrainingStrategy::measure_metrics(scorer, part, one_in, sums);
+  if (team().any(!run_.are_own_finite())) return;  // The run ends here.
+  const RowStore* items = all_items();
+  const bool lacks_ratings = sums.has_ratings() && (items != nullptr || !measure_mirrored_ratings(scorer, part, sums));
+  RowStore fetched;
+  // GPUs with room for all items exchange them quickly, and then evaluate without the host.
+  if (items == nullptr && run_.is_in_place() && run_.sharding.item_batches == 1 &&
+      (lacks_ratings || ranks_items(run_.options)))
+    items = &(fetched = fetch_items(run_.items.all_rows()));
+  if (items != nullptr) {
+    scorer.resident =
+        part.resident.load(run_.backend, *part.own, has_plain_user_entries() ? run_.users.ratings.get() : nullptr);
+    score_with(*items, *part.own, scorer);
+    if (lacks_ratings) sums.measure_ratings(scorer, *part.own);
+  } else {
+    scorer.top_k = std::bind_front(&ShardedWay::rank_together, this);
+    scorer.ranks_at_once = true;
+    if (lacks_ratings) {
+      scorer.host_users = &run_.users.store.with_current_biases();
+      measure_ratings_in_batches(scorer, *part.own, std::bind_front(&ShardedWay::visit_all_items, this), sums);
+    }
+  }
+  sums.measure_rankings(scorer, *part.own, seen_items(), one_in);
 }
 
 }  // namespace concerto

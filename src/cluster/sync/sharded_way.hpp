@@ -1,81 +1,85 @@
-// The ways of several ranks, in which factors travel during an epoch: alternating sweeps, sums of partial systems and
-// the rotation. A further way is a further class here and a further schedule of the node.
+// The numerical side of the rounds of a sweep (sweep_schedule.hpp). There are two ways: solvers that solve rows use
+// owners and mirrors (mirroring_way.cpp), and SGD lets parts of one matrix circulate (rotating_way.cpp).
 #pragma once
 
-#include <array>
 #include <cstdint>
+#include <functional>
 #include <memory>
+#include <span>
+#include <vector>
 
-#include "cluster/sync/exchange_buffer.hpp"
+#include "cluster/sync/routes.hpp"
 #include "cluster/sync/sharded.hpp"
+#include "cluster/sync/sweep_schedule.hpp"
+#include "train/metrics/item_batches.hpp"
 #include "train/training_strategy.hpp"
 
 namespace concerto {
 
-/// The rounds of a sweep over so many rows, if the workers exchange in place.
-[[nodiscard]] std::uint32_t rounds_in_place(RowIndex rows, Rank workers);
-inline constexpr std::uint32_t kMostRoundsInPlace = 32;
-
-/// As collective_bytes(), but the factors travel as 8-bit changes if `sends_changes` is set.
-[[nodiscard]] CollectiveBytes collective_bytes(RowIndex users, RowIndex items, const TrainOptions& options, Rank ranks,
-                                               bool sends_changes);
-
 class ShardedWay : public TrainingStrategy {
  public:
-  explicit ShardedWay(TrainingRun& run) : run_(run) {}
+  /// `run` and `link` must outlive the way.
+  ShardedWay(TrainingRun& run, const WorkerLink& link);
 
-  /// Before the first step, and whenever TrainingRun::is_in_place() may have changed. Sets the numbers of rounds.
-  virtual void fit_schedule(NodeOptions& /*node*/) {}
-  /// The rows of a round, among all ranks; and taking up the others' of them.
-  [[nodiscard]] virtual Exchange rows(const StepId& step) = 0;
-  virtual void install(const StepId& step) = 0;
-  /// The partial systems of a round, a gather to each rank in their order; and solving own rows from them. For ways
-  /// that have such, as the two after.
-  [[nodiscard]] virtual std::vector<PartialGather> partials(const StepId& step);
-  virtual void solve_systems(const StepId& step);
-  /// A part on its way, and taking it up.
-  [[nodiscard]] virtual std::span<std::byte> block(const BlockPass& pass);
-  virtual void install_block(const BlockPass& pass);
-  /// The events of these three kinds of transfers, if they are in place.
-  [[nodiscard]] virtual StreamOrder rows_order(const StepId& step) const = 0;
-  [[nodiscard]] virtual StreamOrder partials_order(const StepId& /*step*/) const { return {}; }
-  [[nodiscard]] virtual StreamOrder block_order(const BlockPass& /*pass*/) const { return {}; }
+  /// Returns the rounds of the sweep that has been begun.
+  [[nodiscard]] const std::vector<SweepRound>& rounds() const noexcept { return rounds_; }
+  /// Returns the sizes of their pieces, as `DeviceCollectives::agree_on_rounds` takes them.
+  [[nodiscard]] std::vector<std::uint64_t> digests_of_rounds() const;
+  void run_step(const StepId& step) final;
+  /// Returns the buffer of a round, from the end of its step until it is installed.
+  [[nodiscard]] Transfer& transfer(const StepId& step) { return transfers_[step.round % kRoundsInFlight]; }
+  /// Does nothing if the round is installed already.
+  void install(const StepId& step);
+  /// Takes all rounds of the sweep that has been begun one after another, and waits for each exchange.
+  void run_rounds_now(std::uint32_t epoch, Side side);
+
+  void end_epoch() override {}  // Each step has noted its rows.
+  void measure_metrics(Scorer scorer, MeasuredPart& part, RowIndex one_in, MetricSums& sums) final;
+
+  /// Declares that the workers are connected anew, and that some of them may be new.
+  virtual void forget_peers() {}
+  /// Hands over the mirrors that `copy_mirrors` would copy. The way cannot be used afterwards.
+  [[nodiscard]] virtual MirrorCopy release_mirrors() { return {}; }
   /// Rows of this rank's making that are on the host when the step is done, and those that are with end_epoch().
   [[nodiscard]] virtual std::vector<TableRows> changed_rows(const StepId& step) const = 0;
-  [[nodiscard]] virtual std::vector<TableRows> changed_rows_of_epoch() const { return {}; }
-  void end_epoch() override {}  // each step has read its rows
+  [[nodiscard]] virtual std::vector<TableRows> changed_rows_of_epoch() const = 0;
   [[nodiscard]] virtual MoveFacts facts() const = 0;
-  [[nodiscard]] bool is_on_gpu() const noexcept { return run_.device != nullptr; }
-  [[nodiscard]] bool is_in_place() const noexcept { return run_.is_in_place(); }
 
  protected:
-  /// The rounds of a sweep that solves rows. In place there are just so few that a kernel launch fills the GPU.
-  [[nodiscard]] std::uint32_t rounds_of(Side side) const;
-  /// At the beginning of such a sweep: gives the blocks their rounds, which shards() then has.
-  void deal(Side side);
-  [[nodiscard]] const TableShards& shards(Side side) const;
-  /// Solves the own rows of a round against the other side.
-  void solve_round(const StepId& step, RowSweep& sweep);
-  /// Solves own users without momentum, and downloads them.
-  void settle_users(RowSweep& sweep);
-  [[nodiscard]] std::vector<TableRows> own_rows_of_round(const StepId& step) const;
+  [[nodiscard]] virtual RoundShape shape_of(std::uint32_t round) const = 0;
+  virtual void compute(const StepId& step, std::span<float> outgoing) = 0;
+  virtual void take_up(const StepId& step, std::span<float> incoming) = 0;
+  /// Returns a table of all items if every worker has one, and otherwise null. All workers call this together.
+  [[nodiscard]] virtual const RowStore* all_items() { return nullptr; }
+  /// Adds the errors of held-out ratings if the mirrors include their items, and returns whether they do.
+  [[nodiscard]] virtual bool measure_mirrored_ratings(Scorer /*scorer*/, const MeasuredPart& /*part*/,
+                                                      MetricSums& /*sums*/) {
+    return false;
+  }
+  /// Returns whether the interactions of the own users are complete, and have the items' own numbers as columns.
+  [[nodiscard]] virtual bool has_plain_user_entries() const { return false; }
 
-  TrainingRun& run_;
+  /// Moves rows outside the rounds of a sweep, and returns them in packed form. All workers call this together.
+  std::span<const float> move_now(const Route& route, const RowStore& source);
+  [[nodiscard]] const data::Team& team() const noexcept { return link_.team; }
+
+  std::vector<SweepRound> rounds_;
 
  private:
-  std::array<TableShards, 2> in_place_;  ///< by side
+  [[nodiscard]] RowStore fetch_items(RowRange rows);
+  void visit_all_items(const VisitItems& visit);
+  void visit_own_items(const VisitItems& visit);
+  [[nodiscard]] TopKResult rank_together(const TopKQuery& query);
+  [[nodiscard]] CompressedRows seen_items();
+
+  const WorkerLink& link_;
+  std::vector<Transfer> transfers_;
+  CompressedMatrix seen_;  ///< The interactions of the own users, if rankings need them and the run has them otherwise.
 };
 
-/// The tiles of the summing way if it exchanges in place.
-[[nodiscard]] std::uint32_t tiles_in_place(RowIndex items, const TrainOptions& options, Collective collective);
-/// The rounds of the items' sweep in the summing way.
-[[nodiscard]] std::uint32_t summing_rounds(const TrainOptions& options, const ShardedOptions& sharding);
-
-/// als and subspace: each half-sweep's rows are gathered by all.
-[[nodiscard]] std::unique_ptr<ShardedWay> make_alternating_way(TrainingRun& run);
-/// als with Collective::kGrams or kProducts: users stay apart, and items are solved from the sums of all workers.
-[[nodiscard]] std::unique_ptr<ShardedWay> make_summing_way(TrainingRun& run);
-/// sgd: users stay apart, parts of the items pass from rank to rank.
-[[nodiscard]] std::unique_ptr<ShardedWay> make_rotating_way(TrainingRun& run);
+/// If the run has mirrors, this changes the columns of its interactions to rows of the mirrors, and loads them into the
+/// backend.
+[[nodiscard]] std::unique_ptr<ShardedWay> make_mirroring_way(TrainingRun& run, const WorkerLink& link);
+[[nodiscard]] std::unique_ptr<ShardedWay> make_rotating_way(TrainingRun& run, const WorkerLink& link);
 
 }  // namespace concerto

@@ -220,14 +220,14 @@ void StrongTraining::gather_state(const ConnectedRoster& formation, const Strong
   RankSteps steps(formation.communicator, formation.history.back().formed, Purpose::kDataFacts);
   TrainingCourse course = Training::parse_progress(trainer_->encode_progress()).course;
   course.is_unsettled |= setup_.options.accelerate;
-  const ShardPlan plan = trainer_->model_plan();
+  const ShardPlan plan = trainer_->plan();
   std::optional<TrainingState> state;
   steps.work_together([&] {
     trainer_->suspend();
     state.emplace(course, setup_.data, setup_.options);
     const Holdings& held = trainer_->holdings();
     for (const Side side : {Side::kUsers, Side::kItems}) {
-      TableState& table = state->of(trainer_->model_side(side));
+      TableState& table = state->of(side);
       const std::vector<Rank>& owners = trainer_->plan().of(side).owners;
       for (std::uint32_t b = 0; b < owners.size(); ++b) {
         if (owners[b] != steps.rank()) continue;
@@ -249,7 +249,7 @@ void StrongTraining::gather_state(const ConnectedRoster& formation, const Strong
 
 bool StrongTraining::saves_epochs(const ConnectedRoster& formation) const {
   const Standing standing = trainer().standing();
-  return setup_.replicas > 0 && formation.communicator.size() > 1 && standing.are_users_apart &&
+  return setup_.replicas > 0 && formation.communicator.size() > 1 && standing.is_home_apart &&
          standing.phase == Standing::Phase::kTraining;
 }
 
@@ -259,13 +259,16 @@ RecoveryFacts StrongTraining::recover(const ConnectedRoster& formation, const St
   if (trainer_ == nullptr) load(sharding);
   const ShardPlan plan = shard_plan(setup_.data, setup_.options, sharding);
   RecoveryLayout layout;
-  layout.schedule = node_options(setup_.options, sharding).schedule;
-  layout.first_side = node_options(setup_.options, sharding).first_side;
+  using Kind = RecoveryLayout::Kind;
+  layout.kind = !setup_.options.traits().solves_rows ? Kind::kRotating
+                : sharding.is_partitioned            ? Kind::kMirrored
+                                                     : Kind::kReplicated;
+  layout.home = sharding.home;
   for (const Rank rank : sharding.lineups.back()) layout.staying.push_back(roster.index_of(rank).value_or(kNoRank));
-  layout.item_blocks = static_cast<std::uint32_t>(plan.items.blocks.size());
-  layout.user_owners = plan.users.owners;
+  layout.owners = {plan.users.owners, plan.items.owners};
   layout.successors = replica_distances(formation);
-  layout.keeps_best_users = !sharding.is_partitioned || (setup_.options.stop_after > 0 && setup_.validation.is_there());
+  layout.keeps_best = !sharding.is_partitioned || (setup_.options.stop_after > 0 && setup_.validation.is_there());
+  layout.draws_start = !setup_.options.is_warm;
   reconcile(*trainer_, has_state_, formation.communicator, {roster.formed, layout, sharding, hooks.read_snapshot},
             unreported_recovery_);
 
@@ -285,7 +288,7 @@ RecoveryFacts StrongTraining::recover(const ConnectedRoster& formation, const St
 }
 
 auto StrongTraining::make_balancer(const Roster& roster, const StrongHooks& hooks) {
-  const TableShards& users = trainer_->plan().users;
+  const TableShards& users = trainer_->plan().of(setup_.sharding.home);
   RangeBalancer balancer({users.work, users.owners, 1.0 / least_workers_, roster.change == RosterChange::kLeased});
   bool is_epoch_partial = roster.change == RosterChange::kLost || roster.change == RosterChange::kReconnected;
   return [is_epoch_partial, balancer, this, &roster, &hooks](const EpochRecord& record,
@@ -299,7 +302,7 @@ auto StrongTraining::make_balancer(const Roster& roster, const StrongHooks& hook
     order_reason_ = fmt::format(
         "rank {} took {:.1f} times as long as the fastest worker in epoch {}, so it now gets {} of {} blocks of {}",
         roster.members[slowest].rank, seconds[slowest] / std::ranges::min(seconds), record.epoch, (*blocks)[slowest],
-        std::reduce(blocks->begin(), blocks->end()), side_name(setup_.sharding.partitioned_side()));
+        std::reduce(blocks->begin(), blocks->end()), side_name(setup_.sharding.home));
     return true;
   };
 }
@@ -313,6 +316,7 @@ StrongTraining::Ending StrongTraining::run_epochs(const ConnectedRoster& formati
   run.membership = roster.formed;
   run.stop = hooks.stop;
   run.may_exchange_in_place = hooks.may_exchange_in_place;
+  run.keeps_late_rows = !setup_.sharding.is_partitioned;
   run.snapshots = hooks.snapshots;
   run.group = formation.group;
   run.progress = total_.progress;
@@ -333,7 +337,7 @@ StrongTraining::Ending StrongTraining::run_epochs(const ConnectedRoster& formati
   moves_ = trainer_->moves();
   if (run.successors && !run.successors->empty()) {
     moves_.words += fmt::format("; replicas of {} go to {} of the other workers after each epoch",
-                                side_name(setup_.sharding.partitioned_side()), run.successors->size());
+                                side_name(setup_.sharding.home), run.successors->size());
   }
   if (outcome.failure) return Ending::kInterrupted;
   if (hooks.snapshots != nullptr && standing.phase != Standing::Phase::kOver) {
@@ -386,7 +390,7 @@ LeaseFacts StrongTraining::lease_facts(std::span<const Roster> history) const {
     const RangeOrder order = parse_range_order(roster.order);
     facts.moves.push_back({order.seconds, order.epoch, plan.moved.at(roster.epoch - 1), roster.evidence});
   }
-  const TableShards& users = plan.users;
+  const TableShards& users = plan.of(sharding.home);
   const double total = std::reduce(users.work.begin(), users.work.end());
   facts.shares.resize(sharding.lineups.back().back() + 1);
   for (std::size_t b = 0; b < users.work.size(); ++b)
@@ -394,9 +398,9 @@ LeaseFacts StrongTraining::lease_facts(std::span<const Roster> history) const {
   return facts;
 }
 
-std::vector<RowRange> StrongTraining::own_users(const Group& group, const Roster& roster) const {
+std::vector<RowRange> StrongTraining::own_rows(const Group& group, const Roster& roster, Side side) const {
   const ShardedOptions sharding = sharding_of(history_up_to(group, roster));
-  return owned_rows(shard_plan(setup_.data, setup_.options, sharding).users, sharding.rank);
+  return owned_rows(shard_plan(setup_.data, setup_.options, sharding).of(side), sharding.rank);
 }
 
 ShardedTrainer& StrongTraining::trainer() const {

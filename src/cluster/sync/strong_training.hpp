@@ -33,7 +33,7 @@ struct StrongSetup {
   const TrainOptions& options;
   const std::optional<WarmStart>& warm_start;
   // NOLINTEND(cppcoreguidelines-avoid-const-or-ref-data-members)
-  /// `rank` is this worker's rank number. `ranks`, `rounds` and `collective` are those of the initial workers, even on
+  /// `rank` is this worker's rank number. `ranks` and what follows from it are those of the initial workers, even on
   /// a worker that joins later.
   ShardedOptions sharding;
   /// The copies of each user block with SGD, including the owner's. 0 means that the members never change.
@@ -146,8 +146,8 @@ class StrongTraining {
   /// Returns, for each view in `history`, how many blocks it moved to other owners.
   [[nodiscard]] std::vector<std::uint32_t> blocks_moved(std::span<const Roster> history) const;
   [[nodiscard]] LeaseFacts lease_facts(std::span<const Roster> history) const;
-  /// Returns the users that this worker owns under `roster`.
-  [[nodiscard]] std::vector<RowRange> own_users(const Group& group, const Roster& roster) const;
+  /// Returns the rows that this worker owns under `roster`.
+  [[nodiscard]] std::vector<RowRange> own_rows(const Group& group, const Roster& roster, Side side) const;
 
   /// Returns the trainer, which exists after `load_as_founder()`, `start()`, `update_plan()` or a recovery. `start()`
   /// may replace it.

@@ -145,7 +145,8 @@ InMemoryRows choose_users_to_load(const RowSolver& solver, const TrainOptions& o
     places.assign(std::exchange(shape.rows, 0), kNoRow);
     for (const RowIndex user : touched) places[user] = 0;
     for (std::uint32_t epoch = 1; epoch <= options.epochs; ++epoch) {
-      for (const RowIndex user : solver.sampled_rows({nullptr, Side::kUsers, data.all, data.item_lengths.rows}, epoch))
+      for (const RowIndex user :
+           solver.sampled_rows({nullptr, Side::kUsers, data.all, data.item_lengths.rows}, epoch).rows)
         places[user] = 0;
     }
     for (RowIndex& place : places) place = place == kNoRow ? kNoRow : shape.rows++;

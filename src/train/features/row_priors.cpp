@@ -8,6 +8,7 @@
 
 #include "base/system/processors.hpp"
 #include "data/partition.hpp"
+#include "train/backend_arrays.hpp"
 #include "train/metrics/item_penalty.hpp"
 #include "train/solvers/squared/summed_solve.hpp"
 #include "train/solvers/support.hpp"
@@ -95,55 +96,32 @@ std::vector<RowRun> RowPriors::to_row_runs(std::span<const RowRange> ranges) con
 
 std::function<void()> RowPriors::save_coefficients() {
   if (gpu_ == nullptr) return [] {};
-  const std::shared_ptr<DeviceMemory> copy = device_of(*gpu_)->allocate(2 * sum_floats(), "the map of the features");
-  device_of(*gpu_)->add_in_order(device_ridge().map().data(), 0, 1, copy->floats().first(sum_floats()), false);
-  const std::span<float> pending = copy->floats().subspan(sum_floats(), sums_.size());
-  if (!pending.empty()) device_of(*gpu_)->add_in_order(sums_.data(), 0, 1, pending, false);
-  return [this, copy, pending, was_fitted = is_fitted_] {
-    device_of(*gpu_)->add_in_order(copy->floats().data(), 0, 1, device_ridge().map(), false);
+  const std::shared_ptr<DeviceMemory> copy = device_of(*gpu_)->allocate(sum_floats(), "the map of the features");
+  add_in_order(*gpu_, device_ridge().map(), copy->floats());
+  return [this, copy, was_fitted = is_fitted_] {
+    add_in_order(*gpu_, copy->floats(), device_ridge().map());
     begin_fit(0);
     is_fitted_ = was_fitted;
-    sums_ = {};
-    if (!pending.empty()) device_of(*gpu_)->add_in_order(pending.data(), 0, 1, allocate_sums(), false);
   };
 }
 
-std::span<float> RowPriors::allocate_sums() {
-  if (gpu_ == nullptr) return sums_ = host_sums_ = std::vector<float>(sum_floats());
-  if (!device_sums_) device_sums_ = device_of(*gpu_)->allocate(sum_floats(), "the sums of the features");
-  return sums_ = device_sums_->floats();
-}
-
-void RowPriors::fit_to_sums(std::uint32_t epoch) {
-  const std::span<const float> sums = std::exchange(sums_, {});
+void RowPriors::fit_to_sums(std::span<const float> sums, std::uint32_t epoch) {
   gpu_ != nullptr ? device_ridge().fit(sums, begin_fit(epoch)) : ridge_->fit(sums, begin_fit(epoch));
-  host_sums_ = std::vector<float>();
 }
 
 void RowPriors::fit(std::uint32_t epoch) {
   if (!ridge_) return;
   if (gpu_ == nullptr) return ridge_->fit(rows_(), begin_fit(epoch));
-  compute_right_side(rows_within(backend_rows_().numbers.ranges(), {0, shape_.rows}), allocate_sums());
-  fit_to_sums(epoch);
+  BackendFloats sums(*gpu_, "the sums of the features");
+  compute_right_side(rows_within(backend_rows_().numbers.ranges(), {0, shape_.rows}), sums.resize(sum_floats()));
+  fit_to_sums(sums.floats(), epoch);
 }
 
-void RowPriors::fit_distributed(std::span<const RowRange> own, Rank workers, std::uint32_t epoch) {
-  // Before the first exchange, this worker's rows serve as a sample of all rows, because rows are in random order.
-  if (sums_.empty() && !is_fitted_) compute_right_side(own, allocate_sums(), static_cast<float>(workers));
-  if (!sums_.empty()) fit_to_sums(epoch);
-}
-
-void RowPriors::compute_right_side(std::span<const RowRange> own, std::span<float> sums, float scale) {
+void RowPriors::compute_right_side(std::span<const RowRange> own, std::span<float> sums) {
   if (sums.empty()) return;
-  if (gpu_ != nullptr) return device_ridge().sum_right_side(backend_rows_().table, to_row_runs(own), scale, sums);
+  if (gpu_ != nullptr) return device_ridge().sum_right_side(backend_rows_().table, to_row_runs(own), 1.0F, sums);
   std::ranges::fill(sums, 0.0F);
   for (const RowRange range : own) ridge_->add_right_side(rows_(), range.begin, range, sums);
-  for (float& sum : sums) sum *= scale;
-}
-
-void RowPriors::set_right_side(std::span<const float> sums) {
-  if (gpu_ != nullptr) return device_of(*gpu_)->add_in_order(sums.data(), 0, 1, allocate_sums(), false);
-  std::ranges::copy(sums, allocate_sums().begin());
 }
 
 void RowPriors::attach_to(MovedSide& moved, const std::vector<RowRange>& own, const LocalRows& numbers) {
@@ -174,14 +152,25 @@ const FactorTable* RowPriors::priors_for(const std::vector<RowRange>& own, const
   return &priors_;
 }
 
-void RowPriors::add_to_sums(RowRange items, std::span<float> sums, std::size_t floats, std::size_t right) {
+std::optional<FactorTable> RowPriors::priors_of(std::span<const RowIndex> rows) {
+  if (!ridge_) return std::nullopt;
+  if (std::exchange(is_host_map_stale_, false)) ridge_->download_coefficients(*gpu_, device_ridge());
+  FactorTable priors({static_cast<RowIndex>(rows.size()), shape_.rank, shape_.biases});
+  for (RowIndex first = 0, end = 0; first < rows.size(); first = end) {
+    for (++end; end < rows.size() && rows[end] == rows[end - 1] + 1;) ++end;
+    ridge_->predict({rows[first], rows[end - 1] + 1}, priors, first, strength_);
+  }
+  return priors;
+}
+
+void RowPriors::add_to_sums(std::span<const RowIndex> rows, std::span<float> sums, std::size_t floats,
+                            std::size_t right) {
   if (!ridge_) return;
-  if (gpu_ != nullptr) return device_ridge().add_to_sums(items, sums, floats, right);
-  FactorTable priors({items.size(), shape_.rank, shape_.biases});
-  ridge_->predict(items, priors, 0, strength_);
-  for (RowIndex k = 0; k < items.size(); ++k) {
+  if (gpu_ != nullptr) return device_ridge().add_to_sums(rows, sums, floats, right);
+  const FactorTable priors = priors_of(rows).value();
+  for (RowIndex k = 0; k < rows.size(); ++k) {
     const std::span<float> own = sums.subspan(k * floats, floats);
-    const double weight = ridge_->weights()[items.begin + k];
+    const double weight = ridge_->weights()[rows[k]];
     add_prior(priors, k, weight * objective_.regularization, weight * objective_.bias_regularization,
               own.subspan(right), own.back());
   }

@@ -10,6 +10,7 @@
 // except in epoch 2, when training from scratch fits its first map.
 #pragma once
 
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -56,23 +57,23 @@ class RowPriors {
   /// Refits the regression coefficients to all rows. `epoch` is the epoch whose sweep is about to start, or 0 outside a
   /// sweep.
   void fit(std::uint32_t epoch = 0);
-  /// Refits the regression in a job where each of `workers` has only its `own` rows. Uses the right side, summed over
-  /// all workers, that was passed to `set_right_side`. Without a new right side, it keeps the existing coefficients, or
-  /// estimates the first ones from `own`.
-  void fit_distributed(std::span<const RowRange> own, Rank workers, std::uint32_t epoch);
+  /// The same in a job whose workers have only their own rows. `sums` is the total of their `compute_right_side`.
+  void fit_to_sums(std::span<const float> sums, std::uint32_t epoch);
   [[nodiscard]] std::size_t sum_floats() const noexcept { return ridge_ ? ridge_->right_side_floats() : 0; }
-  void compute_right_side(std::span<const RowRange> own, std::span<float> sums, float scale = 1.0F);
-  void set_right_side(std::span<const float> sums);
+  void compute_right_side(std::span<const RowRange> own, std::span<float> sums);
 
   /// Returns a partial matrix with the priors of the rows `own`, at the local indices given by `numbers`. It is valid
   /// until the next call.
   [[nodiscard]] const FactorTable* priors_for(const std::vector<RowRange>& own, const LocalRows& numbers = {});
 
+  /// Returns the priors of single rows, in their order.
+  [[nodiscard]] std::optional<FactorTable> priors_of(std::span<const RowIndex> rows);
+
   /// Attaches the priors of the rows `own` to `moved`. They are valid until the next call.
   void attach_to(MovedSide& moved, const std::vector<RowRange>& own, const LocalRows& numbers = {});
-  /// Adds the priors of `items` to their summed systems, which have `floats` floats each. In each system, the right
-  /// side begins at offset `right`, and the right side of the bias is the last float.
-  void add_to_sums(RowRange items, std::span<float> sums, std::size_t floats, std::size_t right);
+  /// Adds the priors of `rows`, which are part of a `RowList`, to their summed systems of `floats` floats each. In each
+  /// system, the right side begins at offset `right`, and the right side of the bias is the last float.
+  void add_to_sums(std::span<const RowIndex> rows, std::span<float> sums, std::size_t floats, std::size_t right);
   /// Returns the amount by which the priors change the penalty of `rows`, which must lie within `own`. The penalty of
   /// the regression coefficients is counted with the range that contains row 0.
   ///
@@ -85,9 +86,6 @@ class RowPriors {
   std::uint32_t begin_fit(std::uint32_t epoch);
   [[nodiscard]] DeviceRidge& device_ridge();
   [[nodiscard]] std::vector<RowRun> to_row_runs(std::span<const RowRange> ranges) const;
-  /// Allocates and returns the buffer for the right side that `fit_to_sums` will use.
-  [[nodiscard]] std::span<float> allocate_sums();
-  void fit_to_sums(std::uint32_t epoch);
 
   Objective objective_;
   TableShape shape_;
@@ -95,11 +93,6 @@ class RowPriors {
   HostRows rows_;
   std::unique_ptr<Ridge> ridge_;
   bool is_fitted_ = false;
-  /// The right side of the regression for the next fit, stored in `host_sums_` or `device_sums_`. Empty once it has
-  /// been used.
-  std::span<float> sums_;
-  std::vector<float> host_sums_;
-  std::unique_ptr<DeviceMemory> device_sums_;
   FactorTable priors_;
   std::vector<RowRange> predicted_;  ///< The rows of `priors_` that are up to date.
 

@@ -39,11 +39,6 @@ constexpr std::array kRankingNames = {
               fmt::format("metric \"{}\"", name));
 }
 
-/// Lists of one batch take 8 bytes a place: at most about 8 MiB, whatever K.
-std::size_t batch_size(std::uint32_t k) {
-  return std::clamp<std::size_t>((std::size_t{1} << 20) / k, 64, 8192);
-}
-
 void rank_users(const Scorer& scorer, const HeldOut& held_out, const CompressedRows& train_by_user, RowIndex one_in,
                 RankingSums& sums) {
   sums.number_users(scorer.user_numbers);
@@ -54,8 +49,8 @@ void rank_users(const Scorer& scorer, const HeldOut& held_out, const CompressedR
   LongStep step = ranking_step();
   const CompressedRows known = held_out.known.view();
   const std::uint32_t k = sums.longest();
-  const std::size_t batch = batch_size(std::max(k, 1U));
-  for (std::size_t begin = 0; begin < users.size(); begin += batch) {
+  const std::size_t batch = scorer.ranks_at_once ? users.size() + 1 : users_of_query(k);
+  for (std::size_t begin = 0; begin < std::max<std::size_t>(users.size(), scorer.ranks_at_once); begin += batch) {
     TopKQuery query;
     query.queries = scorer.users;
     query.rows = std::span(users).subspan(begin, std::min(batch, users.size() - begin));
@@ -209,6 +204,10 @@ void MetricSums::add(std::span<const std::byte> sums) {
   sums_->errors.squared += errors.squared;
   sums_->errors.absolute += errors.absolute;
   sums_->ranking.add(sums.subspan(sizeof errors));
+}
+
+bool MetricSums::has_ratings() const {
+  return sums_->has_ratings();
 }
 
 MetricValues MetricSums::values(const HeldOutFacts& whole) const {

@@ -88,7 +88,9 @@ struct Scorer {
   /// The numbers of the rows of `users` and of the matrices that are measured. `host_users` has global numbers.
   LocalRows user_numbers = {};
   std::function<TopKResult(const TopKQuery&)> top_k{};  ///< If it is set, it ranks instead of the backend.
-  ResidentTestSet* resident = nullptr;                  ///< Training on a GPU sets this, to evaluate there.
+  /// Whether `top_k` is called exactly once, with all users, even if there are none. Workers can then rank together.
+  bool ranks_at_once = false;
+  ResidentTestSet* resident = nullptr;  ///< Training on a GPU sets this, to evaluate there.
 };
 
 /// Error{kBadInput} when a metric has nothing to measure on: no entries, or no user that can be ranked. `where` names
@@ -139,6 +141,7 @@ class MetricSums {
   void measure_rankings(const Scorer& scorer, const HeldOut& part, const CompressedRows& train_by_user,
                         RowIndex one_in);
   void measure_ratings(const Scorer& scorer, const HeldOut& part);
+  [[nodiscard]] bool has_ratings() const;
   /// The same of the popularity baseline.
   void measure(const ItemPopularity& popularity, const HeldOut& part, const CompressedRows& train_by_user);
   /// The same of any scores, ranking metrics alone: `score` puts one for each item of a user's into its span, and is

@@ -4,6 +4,7 @@
 // It adds up per-user values in the order in which users are given; it does not rank.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -26,6 +27,11 @@ namespace concerto {
 
 /// Shows the progress of an evaluation, and suggests a sample if it is long.
 [[nodiscard]] LongStep ranking_step();
+
+/// Returns how many users to rank in one call. Their lists take 8 bytes for each place, and at most about 8 MiB.
+[[nodiscard]] inline std::size_t users_of_query(std::uint32_t k) {
+  return std::clamp<std::size_t>((std::size_t{1} << 20U) / std::max(k, 1U), 64, 8192);
+}
 
 class RankingSums {
  public:

@@ -40,7 +40,7 @@ struct PartialGram {
 struct FixedSide {
   const Buffer* table = nullptr;
   Side side = Side::kItems;
-  /// The number of interactions of each row of `table`, or of the original matrix if `row_slots` is set.
+  /// The number of interactions of each row of `table`, or of the whole matrix if `table` has only some.
   RowLengths lengths;
   RowIndex moved_rows = 0;  ///< The number of rows in the matrix that the sweep writes.
   RowIndex cold_rows = 0;   ///< The number of cold rows. They are zero, and do not count in the penalties.
@@ -53,6 +53,16 @@ struct FixedSide {
   /// `MovedSide::absent` accounts for the interactions with the missing rows.
   std::span<const RowIndex> row_slots{};
   RowLengths moved_lengths{};  ///< The row lengths of the written matrix over all workers, if they are known.
+  // A worker of a job has only the rows that its interactions name. It passes what depends on the others:
+  std::span<const float> gram{};             ///< The Gram matrix of all rows, as `Backend::prepare_part` takes it.
+  const NegativeSamples* samples = nullptr;  ///< The result of `SampledRows::draw`, with rows of `table` as columns.
+};
+
+/// The rows of the fixed matrix that a sweep reads regardless of which rows it solves.
+struct SampledRows {
+  std::vector<RowIndex> rows;  ///< In ascending order.
+  /// Draws the samples of the sweep from a table that begins with these rows. Their columns refer to that table.
+  std::function<NegativeSamples(Backend& backend, const Buffer& table)> draw;
 };
 
 /// For each item being solved, the summed contribution of the fixed rows (users) that are not in memory. These absent
@@ -154,14 +164,15 @@ class RowSolver {
   /// Returns the number of initial epochs in which no row should be skipped, because later epochs cannot make up for
   /// them.
   [[nodiscard]] virtual std::uint32_t full_sweep_epochs() const { return 0; }
-  /// Returns whether `make_tile_solver()` can also solve the users, so that the items can be partitioned.
+  /// Returns whether `make_tile_solver()` can also solve users.
   [[nodiscard]] virtual bool can_tile_users() const = 0;
   [[nodiscard]] virtual UpdatePlan update_plan() const = 0;
-  /// Returns the fixed rows that `begin_sweep()` reads regardless of which rows are solved. They must be present in
-  /// `FixedSide::table`.
-  [[nodiscard]] virtual std::vector<RowIndex> sampled_rows(const FixedSide& /*fixed*/, std::uint32_t /*epoch*/) const {
+  /// `fixed.table` is not read. The rows must be present in the table that `begin_sweep()` gets.
+  [[nodiscard]] virtual SampledRows sampled_rows(const FixedSide& /*fixed*/, std::uint32_t /*epoch*/) const {
     return {};
   }
+  /// Returns an upper bound on the number of distinct rows in the samples of any epoch.
+  [[nodiscard]] virtual RowIndex most_sampled_rows(RowIndex /*fixed_rows*/) const { return 0; }
   /// Writes `sum_floats_per_item()` values for each row of the step, in the layout of `UnloadedRowSums::sums`.
   virtual void sum_entries(Backend& backend, const SumStep& step, const CompressedRows& /*entries*/,
                            std::span<float> sums) const {
@@ -183,8 +194,8 @@ class RowSolver {
   /// with `trend` interactions.
   virtual void apply_trend(float trend, float count, std::span<float> item) const = 0;
 
-  /// Prepares a sweep over the items in a job in which each worker holds only its own users (see tile_solver.hpp).
-  virtual void begin_tiles(const FixedSide& /*own_users*/, std::uint32_t /*epoch*/, TileInputs& /*inputs*/) const {}
+  /// Prepares the tiles of a sweep (see tile_solver.hpp). `own` has this worker's rows of the fixed matrix.
+  virtual void begin_tiles(const FixedSide& own, std::uint32_t epoch, TileInputs& inputs) const = 0;
   [[nodiscard]] virtual std::unique_ptr<TileSolver> make_tile_solver(const TileInputs& inputs,
                                                                      bool sums_products) const = 0;
   /// Returns the number of floats per item that the workers sum if items are solved in one pass.

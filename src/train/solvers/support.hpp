@@ -72,7 +72,6 @@ inline constexpr auto kSupportTable = [] {
       {"solver.value_scale", {kIgnored, kIgnored, kYes, kNo}},
       {"solver.negatives", {kNo, kNo, kNo, kYes}},
       {"compute.gather", {kYes, kOnGpu, kIgnored, kWithBf16}, "bf16"},
-      {"replication.layout", {kYes, kNo, kYes, kYes}, "partitioned"},
       {"replication.collective", {kYes, kNo, kNo, kYes}, "grams"},
       {"replication.users.hot.rows", {kYes, kYes, kNo, kYes}},
   });

@@ -40,18 +40,4 @@ std::unique_ptr<TileSolver> tile_solver_for_backend(const TileInputs& inputs, st
   return std::make_unique<DeviceSolver>(inputs, std::move(on_host), (device->*make)());
 }
 
-void add_in_worker_order(const TileInputs& inputs, std::span<const float> parts, std::span<float> totals) {
-  const std::size_t size = totals.size();
-  if (Device* const device = device_of(*inputs.backend))
-    return device->add_in_order(parts.data(), size, inputs.workers, totals, false);
-  if (totals.data() != parts.data()) std::ranges::copy(parts.first(size), totals.begin());
-  constexpr std::size_t kFloats = 64;
-  for_each_item(inputs, (size + kFloats - 1) / kFloats, [&](std::size_t piece) {
-    const std::size_t end = std::min(size, (piece + 1) * kFloats);
-    for (std::size_t worker = 1; worker < inputs.workers; ++worker) {
-      for (std::size_t k = piece * kFloats; k < end; ++k) totals[k] += parts[worker * size + k];
-    }
-  });
-}
-
 }  // namespace concerto

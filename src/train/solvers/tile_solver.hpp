@@ -1,8 +1,9 @@
-// Solves a tile (a range of items) in a job in which each worker holds only the interactions of its own users.
+// Solves a tile (a range of wide rows) in a job in which each worker holds only some of each row's interactions. The
+// comments of the solvers call these rows items, which they usually are.
 //
-// A tile takes one or more passes. In a pass, every worker computes partial sums over its interactions for all items of
-// the tile. Each worker receives the totals for one slice of the tile and computes results from them, which all workers
-// then apply.
+// A tile takes one or more passes. In a pass, every worker computes partial sums over its interactions for all rows of
+// its tile. The owner of a slice of the tile receives the totals and computes results from them, which all workers that
+// have these rows then apply.
 #pragma once
 
 #include <cstddef>
@@ -11,25 +12,23 @@
 #include <memory>
 #include <span>
 
-#include "base/thread_pool.hpp"
 #include "compute/device.hpp"
+#include "train/backend_arrays.hpp"
 
 namespace concerto {
 
 /// The inputs that all tiles of a sweep share. They must outlive the tile solvers.
 struct TileInputs {
   Backend* backend = nullptr;
-  std::uint32_t workers = 1;
-  std::uint32_t worker = 0;
-  RowIndex users = 0;  ///< The total number of users over all workers.
-  std::function<const FactorTable&()> host_items;
+  RowIndex fixed_rows = 0;                        ///< The number of rows of the whole fixed matrix.
+  std::function<const FactorTable&()> host_rows;  ///< Returns `TileProblem::moved` in host memory.
   TileProblem problem{};
-  /// Each item's interaction count over all users. Only valid for this worker's slices.
+  /// Each row's interaction count over all workers. Only valid for this worker's slices.
   std::vector<EntryIndex> counts{};
   std::unique_ptr<Buffer> prepared{};  ///< Keeps alive what RowSolver::begin_tiles() has put into `problem`.
 };
 
-/// Works on one tile at a time, and does not modify the item factor matrix. On a GPU, all spans are in device memory.
+/// Works on one tile at a time, and does not modify `TileProblem::moved`. On a GPU, all spans are in device memory.
 class TileSolver {
  public:
   virtual ~TileSolver() = default;
@@ -43,22 +42,6 @@ class TileSolver {
   /// Applies the results for the whole tile. After the last pass, returns the new rows in the layout of `pack_rows()`.
   virtual std::span<const float> apply(std::uint32_t /*pass*/, std::span<const float> results) { return results; }
 };
-
-/// Calls `visit` for each of `count` items, on the threads of the backend if there is enough work.
-template <class Visit>
-void for_each_item(const TileInputs& inputs, std::size_t count, const Visit& visit) {
-  constexpr std::size_t kItemsOfTask = 256;
-  const auto visit_range = [&](std::size_t begin, std::size_t end, unsigned /*thread*/) {
-    for (std::size_t k = begin; k < end; ++k) visit(static_cast<RowIndex>(k));
-  };
-  ThreadPool* const pool = inputs.backend->host_threads();
-  if (pool == nullptr || count <= kItemsOfTask) return visit_range(0, count, 0);
-  pool->parallel_for(count, kItemsOfTask, visit_range);
-}
-
-/// Adds up the workers' partial sums in worker order. `parts` holds them back to back, and `totals` may alias the first
-/// part.
-void add_in_worker_order(const TileInputs& inputs, std::span<const float> parts, std::span<float> totals);
 
 /// Returns `on_host` on a CPU. On a GPU, returns a solver with the same data layouts that runs the kernels which `make`
 /// creates.

@@ -241,7 +241,7 @@ void solve_rows_large(MemoryPool& pool, const Stream& stream, Dense& dense, cons
                       const LargeScratch& scratch, const Prior& prior) {
   check_step(step);
   const auto& ratings = buffer_as<RatingsBuffer>(step.ratings);
-  const RowTerms& terms = row_terms(pool, stream, ratings, step.objective, step.cold_rows);
+  const RowTerms& terms = row_terms(pool, stream, ratings, step.objective, step.fixed_rows);
   LargeRows rows = describe(step, terms);
   rows.prior = prior;
   const LargeLimits limits = limits_of(step, rows.stride, rows.rank, scratch);

@@ -102,11 +102,11 @@ SystemArguments entry_arguments(const RatingsBuffer& ratings, const TableBuffer&
 
 SystemArguments system_arguments(MemoryPool& pool, const Stream& stream, const RatingsBuffer& ratings,
                                  const TableBuffer& fixed, const GramBuffer* gram, TableBuffer& target,
-                                 const Objective& objective) {
+                                 const Objective& objective, RowIndex fixed_rows) {
   CONCERTO_CHECK(ratings.rows == target.shape.rows, "the ratings and the tables differ in size");
   CONCERTO_CHECK(fixed.shape.rank == target.shape.rank, "the two sides differ in rank");
   CONCERTO_CHECK(gram != nullptr || !objective.is_implicit(), "implicit objectives need the Gram matrix");
-  const RowTerms& terms = row_terms(pool, stream, ratings, objective);
+  const RowTerms& terms = row_terms(pool, stream, ratings, objective, fixed_rows);
   SystemArguments a = entry_arguments(ratings, fixed, objective);
   if (gram != nullptr && objective.is_implicit()) {
     a.gram = gram->values.data();

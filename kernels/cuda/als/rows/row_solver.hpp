@@ -37,7 +37,7 @@ inline constexpr std::size_t kPartialBytes = std::size_t{128} << 20;
 /// target. `gram` may be null for explicit objectives.
 [[nodiscard]] SystemArguments system_arguments(MemoryPool& pool, const Stream& stream, const RatingsBuffer& ratings,
                                                const TableBuffer& fixed, const GramBuffer* gram, TableBuffer& target,
-                                               const Objective& objective);
+                                               const Objective& objective, RowIndex fixed_rows);
 
 /// Sums over the entries of segments, partial_floats(width) for each, one after another to `sums`.
 void sum_segments(const Stream& stream, const SystemArguments& arguments, bool is_bf16, bool equal_weights,

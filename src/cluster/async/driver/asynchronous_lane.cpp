@@ -122,7 +122,7 @@ void AsynchronousLoop::sweep_done(SweepClock sweep) {
 /// Restores or recomputes the step's blocks. Runs on the compute thread.
 void AsynchronousLoop::recover_blocks(const BlockStep& step) {
   const auto snapshot =
-      run_.last_snapshot ? run_.last_snapshot(plan_.rows_of(step.blocks, Side::kUsers)) : std::nullopt;
+      run_.last_snapshot ? run_.last_snapshot(Side::kUsers, plan_.rows_of(step.blocks, Side::kUsers)) : std::nullopt;
   publish_when_leased([this, table = step.table, made = trainer_.recover(step, snapshot ? &*snapshot : nullptr)] {
     const std::size_t recomputed = made.clocks.size() - made.restored;
     outcome_.recovered.add(self_, run_.node.replicator.incarnation, {made.restored, recomputed});

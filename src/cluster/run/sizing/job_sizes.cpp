@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "cluster/sync/sharded_way.hpp"
 #include "data/prepared/part_files.hpp"
 
 namespace concerto {
@@ -26,12 +25,7 @@ std::uint64_t predict_stored_bytes(const WorkerMemory& job, Rank workers) {
 
 std::optional<std::uint64_t> predict_sent_bytes(const WorkerMemory& job, const ShardedOptions& layout) {
   if (!job.options.traits().solves_rows || layout.only_concludes) return std::nullopt;
-  const MemoryShape& shape = job.shape;
-  const auto [apart, shared] =
-      layout.is_transposed ? std::pair(shape.items, shape.users) : std::pair(shape.users, shape.items);
-  const CollectiveBytes bytes = collective_bytes(apart, shared, job.options, layout.ranks, layout.sends_changes);
-  if (layout.collective == Collective::kFactors) return bytes.factors_epoch;
-  return layout.collective == Collective::kProducts ? bytes.products_epoch : bytes.grams_epoch;
+  return static_cast<std::uint64_t>(predict_traffic(job.degrees, job.options, layout, layout.ranks).sent_bytes);
 }
 
 }  // namespace concerto

@@ -1,8 +1,10 @@
-// Chooses between the partitioned and the replicated layout (see layout.hpp).
+// Chooses the wide rows, the rounds and the tiles of a job (see layout.hpp).
 #include "cluster/run/sizing/layout.hpp"
 
 #include <algorithm>
+#include <cmath>
 #include <cstdint>
+#include <limits>
 #include <utility>
 #include <vector>
 
@@ -12,7 +14,6 @@
 #include "concerto/base/error.hpp"
 
 #include "cluster/sync/sharded.hpp"
-#include "cluster/sync/sharded_way.hpp"
 #include "machine/memory.hpp"
 #include "train/solvers/row_solver.hpp"
 #include "train/solvers/support.hpp"
@@ -20,36 +21,100 @@
 namespace concerto {
 namespace {
 
-/// Returns the number of rounds with which each round's buffer takes a few megabytes, or a small fraction of a very
-/// large matrix.
-std::uint32_t rounds_for_small_buffers(RowIndex rows, const TrainOptions& options) {
-  constexpr std::uint64_t kRoundBytes = std::uint64_t{4} << 20U;
-  constexpr std::uint64_t kMostRounds = 64;
-  return static_cast<std::uint32_t>(
-      std::min(std::uint64_t{rows} * options.rank * sizeof(float) / kRoundBytes, kMostRounds));
+/// Returns why no row can be wide, or an empty string.
+std::string obstacle_to_sums(const Config& config, const TrainOptions& options, bool sums_systems) {
+  if (!supports(options.solver, "replication.collective", "grams"))
+    return "exchanging partial Gram matrices requires solver.kind = \"als\"";
+  if (sums_systems && options.rank > kMaxCholeskyRank)
+    return fmt::format("exchanging partial Gram matrices requires a model.rank of at most {}", kMaxCholeskyRank);
+  if (config.compute.deterministic) {
+    return "compute.deterministic = true guarantees bit-identical results for any number of workers, but sums of "
+           "partial Gram matrices depend on that number";
+  }
+  return {};
 }
 
-/// Returns whether an epoch of conjugate gradient is predicted to be faster with partitioned users, for which workers
-/// exchange matrix-vector products, than with replicated users. A CPU makes the same passes in both layouts, so only
-/// the bytes sent count. A GPU reads an item's interactions once if it has all of them. With partitioned users it has
-/// only some, so it reads them again for each CG step and waits for more exchanges.
-bool is_partitioned_cg_faster(const CollectiveBytes& bytes, const TrainOptions& options, EntryIndex own_entries,
-                              double gpu_link) {
+/// Returns the threshold with the lowest predicted time for the exchanges of an epoch. A GPU reads a narrow row's
+/// interactions once, but those of a wide row again in each pass.
+EntryIndex choose_wide_rows(const JobShape& shape, const TrainOptions& options, ShardedOptions layout,
+                            double gpu_link) {
+  constexpr double kHostBytesPerSecond = 1e9;
   constexpr double kGatheredBytesPerSecond = 1.5e12;
   constexpr double kSecondsOfExchange = 50e-6;
-  if (bytes.products_epoch >= bytes.factors_epoch) return false;
-  if (gpu_link == 0.0) return true;
-  const double gathered = static_cast<double>(own_entries) * options.cg_steps * options.rank * sizeof(std::uint16_t);
-  const double exchanges = 2.0 * kRoundsInFlight * (options.cg_steps + 1);
-  return gathered / kGatheredBytesPerSecond + exchanges * kSecondsOfExchange <
-         static_cast<double>(bytes.factors_epoch - bytes.products_epoch) / gpu_link;
+  const Degrees& other = shape.of(other_side(layout.home));
+  const double passes = layout.sums_systems ? 1.0 : options.cg_steps + 1.0;
+  const auto seconds_with = [&](EntryIndex threshold) {
+    layout.wide_above = threshold;
+    const Traffic traffic = predict_traffic(shape, options, layout, layout.ranks);
+    // Wide rows are never fetched, so they must not take more room than the worker's own rows.
+    if (layout.fetch_rounds > 0 && traffic.wide_rows * layout.ranks > other.rows)
+      return std::numeric_limits<double>::max();
+    double seconds = traffic.sent_bytes / (gpu_link > 0.0 ? gpu_link : kHostBytesPerSecond);
+    if (!layout.has_wide_rows()) return seconds;
+    seconds += 2.0 * passes * kSecondsOfExchange * (gpu_link > 0.0 ? kRoundsInFlight : 1);
+    const double wide_entries = (1.0 - traffic.narrow_share) * static_cast<double>(shape.entries) / layout.ranks;
+    const double reread = wide_entries * (passes - 1.0) * options.rank * sizeof(std::uint16_t);
+    return seconds + (gpu_link > 0.0 ? reread / kGatheredBytesPerSecond : 0.0);
+  };
+  std::vector<EntryIndex> thresholds{kNoWideRows};
+  const double highest = other.bins.empty() ? 0.0 : other.bins.back().degree;
+  for (EntryIndex degree = 0; static_cast<double>(degree) < highest; degree = std::max<EntryIndex>(1, 2 * degree))
+    thresholds.push_back(degree);
+  return std::ranges::min(thresholds, {}, seconds_with);
 }
 
-CollectiveWish requested_collective(const Config& config) {
-  using Kind = CollectiveWish::Kind;
-  const std::string& word = config.replication.collective;
-  const Kind kind = word == "grams" ? Kind::kGrams : (word == "factors" ? Kind::kFactors : Kind::kAuto);
-  return {kind, config.compute.deterministic};
+/// On a CPU, each round costs a message to every worker, which takes more processor time than the cache misses of a
+/// large tile. On a GPU, only large tiles fill the device, and each round is an operation of NCCL.
+std::uint32_t choose_tiles(const Traffic& traffic, const TrainOptions& options, const ShardedOptions& layout,
+                           Thrift thrift) {
+  constexpr double kMessageBytes = 256 << 10U;
+  constexpr double kSystemBytes = 4 << 20U;
+  constexpr double kMostProductTiles = 96;
+  constexpr double kGpuBytes = 2048.0 * (1U << 20U);
+  constexpr double kThriftyGpuBytes = 32 << 20U;
+  constexpr double kMostGpuProductTiles = 9;
+  const std::size_t floats = layout.sums_systems ? make_row_solver(options)->sum_floats_per_item() : options.rank;
+  const double bytes = traffic.wide_rows * static_cast<double>(floats * sizeof(float));
+  double tiles = bytes / (layout.sums_systems ? kSystemBytes : kMessageBytes * std::max(layout.ranks, 8U));
+  if (layout.is_on_gpus) tiles = std::max<double>(kRoundsInFlight, bytes / (thrift > 0 ? kThriftyGpuBytes : kGpuBytes));
+  if (!layout.sums_systems) tiles = std::min(tiles, layout.is_on_gpus ? kMostGpuProductTiles : kMostProductTiles);
+  return static_cast<std::uint32_t>(std::max(1.0, std::ceil(tiles)));
+}
+
+/// Returns the rounds of a sweep that solves so many rows of each worker, and fills so many mirrors. On a CPU, a
+/// round's buffer takes a few megabytes, or a small fraction of very many mirrors. On a GPU, a round must fill the
+/// device.
+std::uint32_t choose_rounds(double own_rows, double mirrors, std::uint32_t for_overlap, const TrainOptions& options,
+                            bool is_on_gpus) {
+  constexpr double kRoundBytes = 2 << 20U;
+  constexpr double kMostRounds = 64;
+  constexpr double kRowsOfLaunch = 6144;  // The largest GPUs solve about 1,600 rows at a time.
+  constexpr double kMostGpuRounds = 8;
+  const double buffers = mirrors * options.rank * sizeof(float) / kRoundBytes;
+  if (is_on_gpus) return static_cast<std::uint32_t>(std::clamp(own_rows / kRowsOfLaunch, 1.0, kMostGpuRounds));
+  return static_cast<std::uint32_t>(
+      std::clamp<double>(buffers, std::min<double>(for_overlap, 1.0 + 8.0 * buffers), kMostRounds));
+}
+
+void size_rounds(const Config& config, const TrainOptions& options, const JobShape& shape, Thrift thrift,
+                 ShardedOptions& layout) {
+  constexpr double kBatchBytes = 16 << 20U;
+  const RowIndex home = shape.of(layout.home).rows;
+  const RowIndex other = shape.of(other_side(layout.home)).rows;
+  const double workers = layout.ranks;
+  const std::uint32_t for_overlap = best_rounds(options, home, other, shape.entries, layout.ranks);
+  layout.rounds = config.replication.rounds > 0 ? config.replication.rounds : for_overlap;
+  if (!layout.is_on_gpus || thrift > 0) {
+    const double bytes = static_cast<double>(FactorTable::bytes({shape.of(Side::kItems).rows, options.rank, false}));
+    layout.item_batches = static_cast<std::uint32_t>(std::clamp(bytes / kBatchBytes, 1.0, 2.0 * workers));
+  }
+  if (!options.traits().solves_rows) return;
+  const Traffic traffic = predict_traffic(shape, options, layout, layout.ranks);
+  layout.wide_tiles = choose_tiles(traffic, options, layout, thrift);
+  if (config.replication.rounds > 0) return;
+  layout.rounds = choose_rounds(home / workers, traffic.home_mirrors, for_overlap, options, layout.is_on_gpus);
+  layout.other_rounds = choose_rounds(other / workers, std::max(0.0, traffic.other_mirrors - traffic.wide_rows),
+                                      for_overlap, options, layout.is_on_gpus);
 }
 
 }  // namespace
@@ -70,7 +135,6 @@ std::string obstacle_to_partitioning(const Config& config, const TrainOptions& o
   const auto need = [&](bool is_lacking, const char* setting) {
     if (is_lacking) changes.emplace_back(setting);
   };
-  need(!supports(options.solver, "replication.layout", "partitioned"), R"(solver.kind = "als")");
   const bool has_own_level = founders > 1 && !level_follows_layout(config, options);
   need(has_own_level && replication.level != "strong", R"(replication.level = "strong")");
   need(has_own_level && replication.control != "fixed", R"(replication.control = "fixed")");
@@ -85,82 +149,65 @@ std::string obstacle_to_partitioning(const Config& config, const TrainOptions& o
   return fmt::format("set {}{}", fmt::join(changes, " and "), by_sgd);
 }
 
-namespace {
-
-/// Chooses the layout, allowing only the matrix that is passed as `users` to be partitioned.
-ShardedOptions choose_user_layout(const Config& config, const TrainOptions& options, const RowLengths& users,
-                                  const RowLengths& items, Rank founders, bool lacks_memory, double gpu_link) {
+ShardedOptions job_layout(const Config& config, const TrainOptions& options, const JobShape& shape, Rank founders,
+                          Thrift thrift, double gpu_link) {
   const ReplicationConfig& replication = config.replication;
   const std::string obstacle = obstacle_to_partitioning(config, options, founders);
   if (replication.layout == "partitioned" && !obstacle.empty()) {
-    throw Error(ErrorCode::kUnsupported, "to partition the users, " + obstacle + R"(; otherwise use "auto")",
+    throw Error(ErrorCode::kUnsupported, "to partition the factors, " + obstacle + R"(; otherwise use "auto")",
                 R"(replication.layout = "partitioned")");
   }
+  const std::unique_ptr<RowSolver> solver = make_row_solver(options);
+  const bool solves_rows = options.traits().solves_rows;
+  const bool wants_systems = replication.collective == "grams";
   ShardedOptions layout;
   layout.ranks = founders;
   layout.digest_every = replication.digest_every;
-  layout.only_concludes = replication.is_asynchronous() && founders > 1;
-  layout.collective = choose_collective(users.rows, items.rows, options, founders, requested_collective(config));
-  layout.sends_changes = replication.precision == "int8";
-  const CollectiveBytes bytes = collective_bytes(users.rows, items.rows, options, founders, layout.sends_changes);
-  if (layout.sends_changes && (replication.layout == "replicated" || bytes.factors_epoch <= bytes.grams_epoch))
-    layout.collective = Collective::kFactors;
-  const bool has_products = make_row_solver(options)->kernel() == MemoryShape::Solver::kCg;
-  const bool is_faster = !options.traits().solves_rows || layout.collective == Collective::kGrams ||
-                         (has_products && is_partitioned_cg_faster(bytes, options, users.entries() / founders,
-                                                                   replication.leases_between_epochs ? 0.0 : gpu_link));
-  layout.is_partitioned = replication.layout == "partitioned" ||
-                          (replication.layout == "auto" && obstacle.empty() && (is_faster || lacks_memory));
-  if (layout.is_partitioned && level_follows_layout(config, options)) layout.only_concludes = false;
-  if (layout.only_concludes) layout.sends_changes = false;
-  const bool gathers_factors = options.traits().solves_rows && layout.collective == Collective::kFactors;
-  if (layout.is_partitioned && gathers_factors)
-    layout.collective = has_products ? Collective::kProducts : Collective::kGrams;
-  const std::uint32_t least_rounds = gathers_factors && !layout.is_partitioned
-                                         ? rounds_for_small_buffers(std::max(users.rows, items.rows), options)
-                                         : 0;
-  layout.rounds = replication.rounds > 0 ? replication.rounds
-                                         : std::max(least_rounds, best_rounds(options, users, items, founders));
-  layout.item_tiles = item_tiles(items.rows, options, layout.collective, layout.rounds, founders);
+  layout.is_on_gpus = gpu_link > 0.0;
+  layout.is_partitioned = replication.layout != "replicated" && obstacle.empty();
+  layout.only_concludes = replication.is_asynchronous() && founders > 1 &&
+                          !(layout.is_partitioned && level_follows_layout(config, options));
+  if (layout.is_partitioned && !layout.only_concludes && !config.compute.deterministic && !wants_systems &&
+      solver->can_tile_users() && shape.of(Side::kItems).rows > shape.of(Side::kUsers).rows && founders > 1)
+    layout.home = Side::kItems;
+  if (layout.is_partitioned && solves_rows && thrift > 1) layout.fetch_rounds = 1U << thrift;
+  layout.sends_changes = replication.precision == "int8" && !layout.only_concludes && layout.fetch_rounds == 0;
+  layout.sums_systems = wants_systems || solver->kernel() != MemoryShape::Solver::kCg ||
+                        wide_row_floats(options, true) <= wide_row_floats(options, false);
+  const std::string no_sums = obstacle_to_sums(config, options, layout.sums_systems);
+  if (wants_systems && !no_sums.empty())
+    throw Error(ErrorCode::kUnsupported, no_sums + R"(; use "auto" or "factors")",
+                R"(replication.collective = "grams")");
+  if (no_sums.empty() && !layout.only_concludes) {
+    if (wants_systems) layout.wide_above = 0;
+    if (!wants_systems && layout.is_partitioned) layout.wide_above = choose_wide_rows(shape, options, layout, gpu_link);
+  }
+  size_rounds(config, options, shape, thrift, layout);
   return layout;
 }
 
-}  // namespace
-
-ShardedOptions job_layout(const Config& config, const TrainOptions& options, const RowLengths& users,
-                          const RowLengths& items, Rank founders, bool lacks_memory, double gpu_link) {
-  const bool is_symmetric = make_row_solver(options)->can_tile_users() &&
-                            (!config.replication.is_asynchronous() || level_follows_layout(config, options));
-  if (items.rows > users.rows && is_symmetric && founders > 1 && !config.compute.deterministic) {
-    const auto [longer, shorter] = std::pair(items, users);
-    ShardedOptions layout = choose_user_layout(config, options, longer, shorter, founders, lacks_memory, gpu_link);
-    layout.is_transposed = layout.is_partitioned;
-    if (layout.is_transposed) return layout;
-  }
-  return choose_user_layout(config, options, users, items, founders, lacks_memory, gpu_link);
-}
-
 std::string describe_layout(const Config& config, const TrainOptions& options, const ShardedOptions& layout,
-                            const RowLengths& users, const RowLengths& items, bool lacks_memory, double gpu_link) {
+                            const JobShape& shape) {
   if (!layout.is_partitioned) {
     if (!has_deadlines(options) || config.replication.level == "strong") return {};
     Config automatic = config;
     automatic.replication.control = "auto";
-    const ShardedOptions other = job_layout(automatic, options, users, items, layout.ranks, false, gpu_link);
-    if (!other.is_partitioned) return {};
-    return fmt::format(R"(the factors stay replicated at level {}, but strong would partition the {} and send less; )"
+    if (!job_layout(automatic, options, shape, layout.ranks).is_partitioned) return {};
+    return fmt::format(R"(the factors stay replicated at level {}, but strong would partition them; )"
                        R"(replication.control = "auto" partitions them and also moves work away from slow workers)",
-                       config.replication.level, side_name(other.partitioned_side()));
+                       config.replication.level);
   }
-  std::string head =
-      fmt::format("the {} are partitioned, so each worker holds only its own", side_name(layout.partitioned_side()));
-  if (config.replication.layout != "auto" || !options.traits().solves_rows) return head;
-  if (lacks_memory) return head + "; the replicated layout would not fit in memory";
-  const auto [apart, shared] = layout.is_transposed ? std::pair(items, users) : std::pair(users, items);
-  const CollectiveBytes bytes = collective_bytes(apart.rows, shared.rows, options, layout.ranks, layout.sends_changes);
-  return fmt::format("{}; a worker sends {} per epoch instead of {}", head,
-                     bytes_text(layout.collective == Collective::kProducts ? bytes.products_epoch : bytes.grams_epoch),
-                     bytes_text(bytes.factors_epoch));
+  if (!options.traits().solves_rows)
+    return fmt::format("the {} are partitioned, so each worker holds only its own", side_name(layout.home));
+  std::string line = "the factors are partitioned, so each worker holds only its own rows and mirrors";
+  if (layout.fetch_rounds > 0)
+    line += fmt::format(", which it fetches in {} rounds to save memory", layout.fetch_rounds);
+  if (layout.has_wide_rows()) {
+    line += fmt::format("; {} with more than {} interactions are solved from sums", side_name(other_side(layout.home)),
+                        layout.wide_above);
+  }
+  const double sent = predict_traffic(shape, options, layout, layout.ranks).sent_bytes;
+  return fmt::format("{}; a worker sends about {} per epoch", line, bytes_text(static_cast<std::uint64_t>(sent)));
 }
 
 }  // namespace concerto

@@ -2,6 +2,7 @@
 #include "cluster/run/sizing/rank_memory.hpp"
 
 #include <algorithm>
+#include <ranges>
 #include <string>
 #include <utility>
 #include <vector>
@@ -12,12 +13,12 @@
 #include "cluster/metrics/consistency_index.hpp"
 #include "cluster/run/sizing/layout.hpp"
 #include "cluster/sync/sharded.hpp"
-#include "cluster/sync/sharded_way.hpp"
 #include "compute/backends.hpp"
 #include "config/train_options.hpp"
 #include "machine/machine.hpp"
 #include "machine/memory.hpp"
 #include "run/training_memory.hpp"
+#include "train/epoch_measures.hpp"
 #include "train/features/row_priors.hpp"
 
 namespace concerto {
@@ -29,10 +30,73 @@ std::uint64_t sgd_grid_count(const ShardedOptions& layout, Rank workers) {
   return layout.only_concludes ? kGridsOfSweep : std::uint64_t{kPartsPerRank} * workers;
 }
 
-/// Returns the shape that the trainer sees, in which users and items are swapped if the layout is transposed.
+/// Returns the shape in which "users" are the home side.
 MemoryShape trained_shape(MemoryShape shape, const ShardedOptions& layout) {
-  if (layout.is_transposed) std::swap(shape.users, shape.items);
+  if (layout.home == Side::kItems) std::swap(shape.users, shape.items);
   return shape;
+}
+
+bool has_mirrors(const WorkerMemory& job, const ShardedOptions& layout) {
+  return layout.is_partitioned && job.options.traits().solves_rows;
+}
+
+/// The rows that a synchronous worker holds besides its own and the whole matrices, if its solver solves rows.
+struct CopiedRows {
+  CopiedRows(const WorkerMemory& job, const ShardedOptions& layout, Rank workers) {
+    if (!job.options.traits().solves_rows || layout.only_concludes) return;
+    constexpr double kUnevenness = 1.05;
+    const MemoryShape shape = trained_shape(job.shape, layout);
+    const std::unique_ptr<RowSolver> solver = make_row_solver(job.options);
+    const Traffic traffic = predict_traffic(job.degrees, job.options, layout, workers);
+    const auto rows = [](double expected, RowIndex all) {
+      return std::min<std::uint64_t>(all, static_cast<std::uint64_t>(kUnevenness * expected));
+    };
+    wide = rows(traffic.wide_rows, shape.items);
+    // A round has an outgoing and an incoming array. On a CPU, the first and last rounds are short.
+    const auto per_round = [&](double mirrors, Side side) {
+      const std::uint32_t rounds = layout.rounds_of(side);
+      if (layout.fetch_rounds > 0) return mirrors;
+      return mirrors / std::max(kRoundsInFlight, rounds - std::min(rounds, layout.is_on_gpus ? 0U : 2U));
+    };
+    const double narrow = traffic.other_mirrors - (layout.fetch_rounds > 0 ? 0.0 : traffic.wide_rows);
+    const double round =
+        std::max(per_round(traffic.home_mirrors, layout.home), per_round(narrow, other_side(layout.home)));
+    const double arrays = layout.is_partitioned ? 2.0 : (workers > 1 ? 1.0 + 1.0 / workers : 0.0);
+    // A tile has its sums, those that come in, and for conjugate gradient a few vectors.
+    const std::uint64_t floats =
+        layout.sums_systems ? 2 * solver->sum_floats_per_item() : (shape.biases ? 7 : 4) * shape.rank;
+    const std::uint64_t tile =
+        wide / std::max(kRoundsInFlight, layout.wide_tiles) * (floats + 4 * floats / workers) / shape.rank;
+    in_flight = kRoundsInFlight * std::max(tile, static_cast<std::uint64_t>(kUnevenness * arrays * round));
+    if (!layout.is_partitioned && !layout.has_wide_rows()) return;
+    samples = 2 * std::uint64_t{solver->most_sampled_rows(std::max(shape.users, shape.items))};
+    if (!layout.is_partitioned) return;
+    home = rows(traffic.home_mirrors, shape.users);
+    other = rows(traffic.other_mirrors, shape.items);
+    listed = (home + other) * std::max(layout.fetch_rounds, 1U) + 2 * wide;
+    lasting = layout.fetch_rounds > 0 ? wide : other;
+    has_all_items = layout.home == Side::kUsers && layout.fetch_rounds == 0 && other == shape.items;
+  }
+
+  [[nodiscard]] std::uint64_t all() const { return home + other + wide + in_flight + samples; }
+
+  std::uint64_t home = 0;  ///< Mirrors of the home side.
+  std::uint64_t other = 0;
+  std::uint64_t wide = 0;
+  std::uint64_t in_flight = 0;  ///< The buffers of rounds and tiles, in rows.
+  std::uint64_t samples = 0;
+  std::uint64_t listed = 0;   ///< The length of the lists of routes.
+  std::uint64_t lasting = 0;  ///< Those that are copied for a recovery.
+  bool has_all_items = false;
+};
+
+/// Returns the rows that a worker needs to evaluate with partitioned items: a batch, and its buffer.
+std::uint64_t rows_for_metrics(const WorkerMemory& job, const ShardedOptions& layout, const CopiedRows& copied) {
+  const bool are_partitioned = has_mirrors(job, layout) || (layout.is_partitioned && layout.home == Side::kItems);
+  const bool evaluates = job.data->test.is_there() || job.data->validation.is_there();
+  return are_partitioned && evaluates && !copied.has_all_items
+             ? 3 * std::uint64_t{job.shape.items} / layout.item_batches
+             : 0;
 }
 
 /// Computes the components of a worker's predicted host memory, in bytes.
@@ -47,13 +111,14 @@ class WorkerSizes {
         keeps_best_(job.config.solver.stop_after > 0),
         users_(FactorTable::bytes({shape_.users, shape_.rank, shape_.biases})),
         items_(FactorTable::bytes({shape_.items, shape_.rank, shape_.biases})),
-        offsets_(std::uint64_t{shape_.users} * sizeof(EntryIndex)) {}
+        offsets_(std::uint64_t{shape_.users} * sizeof(EntryIndex)),
+        copied_(job, layout, workers) {}
 
   [[nodiscard]] std::uint64_t total() const {
     constexpr std::uint64_t kConnectionsAndThreads = std::uint64_t{20} << 20U;
     const bool has_snapshots = !job_->config.output.snapshots.empty();
     const std::uint64_t snapshot = has_snapshots ? (keeps_best_ ? 2 : 1) * per_worker(users_ + items_) : 0;
-    const std::uint64_t all_items = layout_->is_transposed ? users_ : items_;
+    const std::uint64_t all_items = layout_->home == Side::kItems ? users_ : items_;
     const std::uint64_t warm = job_->config.model.warm_start.empty() ? 0 : 2 * all_items + per_worker(offsets_);
     const std::uint64_t training =
         interaction_bytes() + recovery_bytes() + (layout_->only_concludes ? asynchronous_bytes() : synchronous_bytes());
@@ -62,6 +127,13 @@ class WorkerSizes {
 
  private:
   [[nodiscard]] std::uint64_t per_worker(std::uint64_t all) const { return all / std::max(workers_, 1U); }
+  [[nodiscard]] std::uint64_t bytes_of(std::uint64_t rows) const {
+    return rows * FactorTable::bytes({1, shape_.rank, shape_.biases});
+  }
+  [[nodiscard]] std::uint64_t own_bytes() const {
+    return (layout_->is_partitioned ? per_worker(users_) : users_) +
+           (has_mirrors(*job_, *layout_) ? per_worker(items_) : items_);
+  }
   [[nodiscard]] std::uint64_t replicas() const { return std::clamp(job_->config.replication.replicas, 1U, workers_); }
 
   /// Returns the size of the row offsets in a sparse matrix of this worker's users. On the CPU, the offsets also cover
@@ -74,10 +146,13 @@ class WorkerSizes {
 
   [[nodiscard]] std::uint64_t interaction_bytes() const {
     const std::uint64_t bytes = shape_.values ? 8 : 4;
-    const bool sums = !is_sgd_ && layout_->collective != Collective::kFactors && !layout_->only_concludes;
-    const std::uint64_t copies = 1 + (layout_->is_partitioned ? 0 : 1) + (sums ? 1 : 0);
+    const std::uint64_t copies = layout_->is_partitioned && is_sgd_ ? 1 : 2;
     std::uint64_t sum =
         row_offset_bytes() + copies * per_worker(shape_.entries * bytes) + 32 * std::uint64_t{shape_.items};
+    if (has_mirrors(*job_, *layout_)) sum += row_offset_bytes() + 3 * sizeof(RowIndex) * copied_.listed;
+    // Rankings need the interactions of the own users with their original columns, and a list for each user.
+    if (rows_for_metrics(*job_, *layout_, copied_) > 0 && ranks_items(job_->options))
+      sum += row_offset_bytes() + per_worker(shape_.entries * bytes + std::uint64_t{job_->shape.users} * 160);
     for (const SharedHeldOut* part : {&job_->data->test, &job_->data->validation}) {
       if (part->is_there()) sum += row_offset_bytes() + per_worker(part->facts().entries() * bytes);
     }
@@ -88,16 +163,16 @@ class WorkerSizes {
   /// users again with their timestamps.
   [[nodiscard]] std::uint64_t finishing_bytes() const {
     const Config& config = job_->config;
-    const auto [users, items] = layout_->is_transposed ? std::pair(items_, users_) : std::pair(users_, items_);
+    const auto [users, items] = layout_->home == Side::kItems ? std::pair(items_, users_) : std::pair(users_, items_);
     const bool has_times = config.model.uses_times() || (job_->data->has_read_times && shape_.is_implicit);
-    std::uint64_t sum = items_ + (layout_->is_partitioned ? per_worker(users_) : users_) + job_->comparison_bytes;
+    std::uint64_t sum = own_bytes() + bytes_of(copied_.lasting) + job_->comparison_bytes;
     sum += per_worker(2 * offsets_ + shape_.entries * ((shape_.values ? 8 : 4) + (has_times ? 16 : 0)));
     if (has_times && config.model.repeats) sum += per_worker(4 * shape_.entries + 24 * job_->data->merging.merged);
     sum += per_worker(24 * std::max(job_->data->test.facts().entries(), job_->data->validation.facts().entries()));
-    if (layout_->is_partitioned) sum += items_;  // Room to solve lost rows from the other matrix.
+    if (layout_->is_partitioned) sum += per_worker(users_ + items_);  // Room to solve lost rows.
     if (!needs_all_items(config, *job_->data)) return sum;
     // A copy of the trained model is kept, because the work after training is repeated if a worker is lost.
-    sum += 2 * items + (layout_->is_partitioned && !layout_->is_transposed ? 0 : users);
+    sum += 2 * items + (layout_->is_partitioned && (!is_sgd_ || layout_->home == Side::kUsers) ? 0 : users);
     return sum + (config.model.recency > 0.0 ? per_worker(users) + items : 0);
   }
 
@@ -111,6 +186,7 @@ class WorkerSizes {
   [[nodiscard]] std::uint64_t backend_working_bytes() const {
     MemoryShape own = job_->backend_shape(*layout_, workers_);
     if (layout_->is_partitioned) own.users = static_cast<RowIndex>(per_worker(shape_.users));
+    if (has_mirrors(*job_, *layout_)) own.items = static_cast<RowIndex>(copied_.other);
     const std::uint64_t backend = job_->is_cuda ? cuda_host_bytes(own) : cpu_working_bytes(own);
     if (!is_sgd_) return backend;
     // SGD keeps counts and learning rates for all users. A GPU also needs the counts of each grid, and the CPU a list
@@ -120,31 +196,19 @@ class WorkerSizes {
   }
 
   [[nodiscard]] std::uint64_t synchronous_bytes() const {
-    const std::uint64_t users = layout_->is_partitioned ? per_worker(users_) : users_;
-    std::uint64_t sum = users + items_ + in_flight_bytes();
-    if (keeps_best_ || workers_ > 1 || job_->is_elastic)
-      sum += items_ + (layout_->is_partitioned && !keeps_best_ ? 0 : users);
-    const bool are_apart = is_sgd_ || layout_->collective != Collective::kFactors;
-    if (!job_->is_elastic || !are_apart || workers_ == 1) return sum;
-    if (!is_sgd_ && !keeps_best_) return sum;
-    // The blocks that cannot be recomputed are saved for the last two epochs, and for the best one.
-    return sum + (keeps_best_ ? 3 : 2) * (items_ + (is_sgd_ ? replicas() * per_worker(users_) : 0));
-  }
-
-  [[nodiscard]] std::uint64_t in_flight_bytes() const {
-    if (is_sgd_) return items_;
-    if (layout_->collective == Collective::kFactors) {
-      const std::uint64_t longer = workers_ > 1 ? std::max(users_, items_) : 0;
-      return longer * kRoundsInFlight / std::max(kRoundsInFlight, layout_->rounds - std::min(layout_->rounds, 2U));
+    constexpr std::uint64_t kCheapCopyBytes = std::uint64_t{32} << 20U;
+    std::uint64_t sum = own_bytes() + bytes_of(copied_.all() + rows_for_metrics(*job_, *layout_, copied_));
+    if (has_mirrors(*job_, *layout_)) {
+      const std::uint64_t lasting = bytes_of(copied_.lasting);
+      return sum + (keeps_best_ ? own_bytes() + lasting : (lasting <= kCheapCopyBytes ? lasting : 0));
     }
-
-    const std::uint64_t rank = shape_.rank;
-    // The floats per item, including the copies that are queued in channels.
-    const std::uint64_t products = (shape_.biases ? 9 : 6) * rank + per_worker(2 * rank);
-    const std::uint64_t floats =
-        layout_->collective == Collective::kGrams ? 2 * summed_floats(job_->options) : products;
-    const std::uint64_t tile = shape_.items / std::max(kRoundsInFlight, layout_->item_tiles) + 1;
-    return kRoundsInFlight * tile * floats * sizeof(float) + per_worker(offsets_) / 2;
+    if (keeps_best_ || workers_ > 1 || job_->is_elastic)
+      sum += layout_->is_partitioned && !keeps_best_ ? items_ : own_bytes();
+    if (!is_sgd_) return sum;
+    sum += items_;  // The parts in flight.
+    if (!job_->is_elastic || workers_ == 1) return sum;
+    // The blocks that cannot be recomputed are saved for the last two epochs, and for the best one.
+    return sum + (keeps_best_ ? 3 : 2) * (items_ + replicas() * per_worker(users_));
   }
 
   [[nodiscard]] std::uint64_t asynchronous_bytes() const {
@@ -169,37 +233,16 @@ class WorkerSizes {
   std::uint64_t users_;
   std::uint64_t items_;
   std::uint64_t offsets_;
+  CopiedRows copied_;
 };
 
-ShardedOptions predicted_job_layout(const WorkerMemory& job, Rank workers, bool lacks_memory) {
-  const Dataset& train = job.data->train;
-  return job_layout(job.config, job.options, train.lengths(Side::kUsers), train.lengths(Side::kItems), workers,
-                    lacks_memory, job.gpu_link);
+/// Returns the first thrift from `least` on for which `bytes` is lowest.
+Thrift least_thrift(Thrift least, const auto& bytes) {
+  return std::ranges::min(std::views::iota(least, kMostThrift + 1), {}, bytes);
 }
 
 bool job_fits_in_memory(const WorkerMemory& job, Rank workers, std::uint64_t room) {
   return job.required_bytes(job.layout_for(workers, room), workers) <= room;
-}
-
-/// Returns the size of a synchronous worker's exchange buffers on a GPU, whether it exchanges in place or through the
-/// host.
-std::uint64_t device_exchange_bytes(const WorkerMemory& job, const ShardedOptions& layout, Rank workers) {
-  const MemoryShape shape = trained_shape(job.shape, layout);
-  const std::uint64_t row = (std::uint64_t{shape.rank} + 2) * sizeof(float);
-  // Each worker's part is padded to the longest one.
-  if (!job.options.traits().solves_rows) return 2 * row * shape.items;
-  if (layout.collective == Collective::kFactors) {
-    const RowIndex rows = std::max(shape.users, shape.items);
-    const std::uint32_t rounds = std::min(rounds_in_place(rows, workers), layout.rounds - std::min(layout.rounds, 2U));
-    const std::uint64_t padded = rows + std::uint64_t{workers} * kRoundsInFlight * chunk_rows(rows);
-    return row * padded * kRoundsInFlight / std::max(kRoundsInFlight, rounds);
-  }
-  const std::uint64_t floats = layout.collective == Collective::kGrams
-                                   ? 2 * summed_floats(job.options) + 3 * std::uint64_t{shape.rank}
-                                   : (shape.biases ? 12 : 9) * std::uint64_t{shape.rank};
-  const std::uint32_t tiles = std::min(tiles_in_place(shape.items, job.options, layout.collective), layout.item_tiles);
-  const std::uint64_t tile = shape.items / std::max(kRoundsInFlight, tiles) + 1;
-  return kRoundsInFlight * tile * floats * sizeof(float) + 64 * std::uint64_t{shape.items};
 }
 
 /// Returns the GPU memory needed beyond the two factor matrices and the interactions (in CSR and CSC form, or as one
@@ -220,11 +263,11 @@ std::uint64_t extra_device_bytes(const WorkerMemory& job, const ShardedOptions& 
     // SGD holds the items of a step before and after it, and one block of users on its way to the host.
     return sum + row * (2 * std::uint64_t{own.items} + job.shape.users / kBlocksPerTable);
   }
-  const bool are_apart = descends || layout.collective != Collective::kFactors;
-  if (!descends && are_apart && !layout.is_partitioned) sum += own.entries * (own.values ? 8 : 4);
+  const CopiedRows copied(job, layout, workers);
+  sum += row * (copied.all() + rows_for_metrics(job, layout, copied)) + 3 * sizeof(RowIndex) * copied.listed;
+  if (descends) sum += 2 * row * own.items;  // The parts in flight.
   // Add a copy of the factors from the start of the epoch.
-  sum += row * (own.items + (layout.is_partitioned ? 0 : own.users / (are_apart ? workers : 1)));
-  return sum + device_exchange_bytes(job, layout, workers);
+  return sum + row * (has_mirrors(job, layout) ? own.items + copied.lasting : rows);
 }
 
 /// Returns the fewest workers with which the job can change to the replicated layout, or `kNoRank` if it cannot. During
@@ -232,7 +275,7 @@ std::uint64_t extra_device_bytes(const WorkerMemory& job, const ShardedOptions& 
 Rank min_workers_to_replicate(WorkerMemory job, const ShardedOptions& from, Rank workers, const auto& has_room) {
   if (!level_follows_layout(job.config, job.options)) return kNoRank;
   job.config = with_replicated_layout(job.config);
-  const ShardedOptions to = predicted_job_layout(job, std::max(workers, 2U), false);
+  const ShardedOptions to = job.layout_with(std::max(workers, 2U), 0);
   std::uint64_t state = 0;
   for (const RowIndex rows : {job.shape.users, job.shape.items})
     state += (job.options.stop_after > 0 ? 2 : 1) * FactorTable::bytes({rows, job.shape.rank, job.shape.biases});
@@ -261,7 +304,7 @@ std::string suggest_memory_remedies(const WorkerMemory& job, Rank workers, std::
     if (job.config.replication.layout == "replicated") {
       change = R"(remove replication.layout = "replicated")" + (change.empty() ? "" : " and " + change);
     }
-    ways.push_back("partition the users, so that each worker holds only its own: " + change);
+    ways.push_back("partition the factors, so that each worker holds only its own: " + change);
   }
   if (!job.config.model.warm_start.empty()) {  // A warm start fixes the number of factors.
     return ways.empty() ? "use less data," : fmt::format("{}", fmt::join(ways, ", or "));
@@ -291,6 +334,7 @@ WorkerMemory::WorkerMemory(Config its_config, TrainOptions its_options, const Lo
       options(std::move(its_options)),
       data(&its_data),
       shape(memory_shape(options, its_data.train, threads)),
+      degrees(its_data.train),
       comparison_bytes(predict_comparison_bytes(config, shape)) {
   shape.gathers_bf16 = gathers_bf16_on_cpu(config.compute);
 }
@@ -302,10 +346,11 @@ std::uint64_t WorkerMemory::bytes(const ShardedOptions& layout, Rank workers) co
 MemoryShape WorkerMemory::backend_shape(const ShardedOptions& layout, Rank workers) const {
   MemoryShape own = trained_shape(shape, layout);
   own.entries = (own.entries + workers - 1) / workers;
-  own.sums_systems = own.sums_systems || layout.collective == Collective::kGrams;
+  own.sums_systems = own.sums_systems || (layout.has_wide_rows() && layout.sums_systems);
   // Asynchronous workers keep global row numbers, because blocks change hands while they train.
   if (layout.is_partitioned && !layout.only_concludes)
     own.all_users = std::exchange(own.users, (own.users - 1) / workers + 1);
+  if (has_mirrors(*this, layout)) own.items = (own.items - 1) / workers + 1;
   return own;
 }
 
@@ -314,17 +359,28 @@ std::uint64_t WorkerMemory::required_bytes(const ShardedOptions& layout, Rank wo
   return std::max(bytes(layout, workers), shrunk - std::min(shrunk, freed_bytes));
 }
 
+ShardedOptions WorkerMemory::layout_with(Rank workers, Thrift thrift) const {
+  return job_layout(config, options, degrees, workers, thrift, gpu_link);
+}
+
+Thrift WorkerMemory::thrift_for(Rank workers, std::uint64_t room, Thrift least) const {
+  return least_thrift(
+      least, [&](Thrift thrift) { return std::max(room, required_bytes(layout_with(workers, thrift), workers)); });
+}
+
 ShardedOptions WorkerMemory::layout_for(Rank workers, std::uint64_t room) const {
-  ShardedOptions layout = predicted_job_layout(*this, workers, false);
-  return required_bytes(layout, workers) <= room ? layout : predicted_job_layout(*this, workers, true);
+  return layout_with(workers, thrift_for(workers, room));
 }
 
 std::uint64_t WorkerMemory::least_gpu_bytes(Rank workers) const {
   if (workers == 0)
     return gpu_training_bytes(config.compute, shape) + priors_device_bytes(options, shape.users, shape.items);
-  const ShardedOptions layout = predicted_job_layout(*this, workers, true);
-  return gpu_training_bytes(config.compute, backend_shape(layout, workers)) +
-         extra_device_bytes(*this, layout, workers);
+  const auto bytes_with = [&](Thrift thrift) {
+    const ShardedOptions layout = layout_with(workers, thrift);
+    return gpu_training_bytes(config.compute, backend_shape(layout, workers)) +
+           extra_device_bytes(*this, layout, workers);
+  };
+  return bytes_with(least_thrift(0, bytes_with));
 }
 
 std::optional<Rank> WorkerMemory::fewest_workers(std::uint64_t room) const {
@@ -349,8 +405,9 @@ MemoryCheckResult require_rank_memory(const Config& config, const TrainOptions& 
   };
   const Rank fewest = job.fewest_ranks > 0 ? std::min(job.fewest_ranks, workers) : workers;
   const std::string shrunk = fmt::format("with only the {} workers that --min-ranks allows, {}", fewest, what);
-  const bool is_device_short = !fits_device(predicted_job_layout(memory, workers, false), fewest);
-  const ShardedOptions on_device = predicted_job_layout(memory, workers, is_device_short);
+  Thrift for_device = 0;
+  while (for_device < kMostThrift && !fits_device(memory.layout_with(workers, for_device), fewest)) ++for_device;
+  const ShardedOptions on_device = memory.layout_with(workers, for_device);
   const MemoryShape largest = memory.backend_shape(on_device, fewest);
   engine.settle_for(largest, fewest < workers ? shrunk : what, extra_device_bytes(memory, on_device, fewest),
                     {.has_features = priors_device_bytes(options, 1, 1) > 0, .is_job = true});
@@ -366,7 +423,8 @@ MemoryCheckResult require_rank_memory(const Config& config, const TrainOptions& 
   const std::uint64_t room = memory_left(budget_of(workers));
   memory.min_workers = job.fewest_ranks;
   memory.freed_bytes = std::max(memory_left(budget_of(fewest)), room) - room;
-  const ShardedOptions layout = memory.is_cuda && is_device_short ? on_device : memory.layout_for(workers, room);
+  const Thrift thrift = memory.thrift_for(workers, room, memory.is_cuda ? for_device : 0);
+  const ShardedOptions layout = memory.layout_with(workers, thrift);
   if (const std::uint64_t need = memory.bytes(layout, workers); need > room) {
     const std::uint64_t required = memory.required_bytes(layout, workers);
     throw memory_error(required, room, budget_of(workers), required > need ? shrunk : what,
@@ -381,8 +439,7 @@ MemoryCheckResult require_rank_memory(const Config& config, const TrainOptions& 
     throw memory_error(memory.bytes(layout, fewest), memory_left(budget_of(fewest)), budget_of(fewest), shrunk,
                        fmt::format("raise --min-ranks to {}", least));
   }
-  const bool lacks_memory = layout.is_partitioned && !predicted_job_layout(memory, workers, false).is_partitioned;
-  return {memory, resident_bytes(), lacks_memory, least, min_workers_to_replicate(memory, layout, workers, has_room)};
+  return {memory, resident_bytes(), thrift, least, min_workers_to_replicate(memory, layout, workers, has_room)};
 }
 
 }  // namespace concerto

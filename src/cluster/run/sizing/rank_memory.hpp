@@ -6,6 +6,7 @@
 
 #include "concerto/config/config.hpp"
 
+#include "cluster/run/sizing/layout.hpp"
 #include "comm/job_environment.hpp"
 #include "compute/backend.hpp"
 #include "load/training_data.hpp"
@@ -25,6 +26,10 @@ struct WorkerMemory {
   [[nodiscard]] std::uint64_t required_bytes(const ShardedOptions& layout, Rank workers) const;
   /// Returns the dimensions of the problem that one worker's backend gets.
   [[nodiscard]] MemoryShape backend_shape(const ShardedOptions& layout, Rank workers) const;
+  [[nodiscard]] ShardedOptions layout_with(Rank workers, Thrift thrift) const;
+  /// Returns the least thrift, from `least` on, with which a job of `workers` fits into `room` bytes each. If none
+  /// suffices, returns the one that needs the least memory.
+  [[nodiscard]] Thrift thrift_for(Rank workers, std::uint64_t room, Thrift least = 0) const;
   /// Returns the layout that a job of `workers` gets if each worker has `room` bytes.
   [[nodiscard]] ShardedOptions layout_for(Rank workers, std::uint64_t room) const;
   /// Returns the GPU memory per worker in the layout that needs the least. If `workers` is 0, returns that of a single
@@ -38,6 +43,7 @@ struct WorkerMemory {
   TrainOptions options;
   const LoadedData* data;
   MemoryShape shape;
+  JobShape degrees;
   std::uint64_t comparison_bytes;  ///< The memory for evaluating the previous model.
   Rank min_workers = 0;            ///< The value of --min-ranks, or 0 if the job need not fit with fewer workers.
   /// The memory that lost workers on the same machine free for each remaining worker, if the job shrinks to
@@ -52,7 +58,7 @@ struct WorkerMemory {
 struct MemoryCheckResult {
   std::optional<WorkerMemory> predictor{};
   std::uint64_t held_bytes = 0;  ///< The resident memory when the prediction was made.
-  bool lacks_memory = false;     ///< Whether the layout is partitioned only because the replicated one does not fit.
+  Thrift thrift = 0;             ///< The least with which this worker has room.
   Rank least_workers = 1;        ///< With fewer workers, this worker's part of the job would not fit in memory.
   /// A partitioned job needs this many workers to change to the replicated layout. It is kNoRank if the job cannot
   /// change its layout, or if the replicated one does not fit.

@@ -15,6 +15,81 @@
 namespace concerto {
 namespace {
 
+/// Sampling plans for the coming epochs. A plan does not depend on the factors, so background threads compute it while
+/// a GPU trains the earlier epochs.
+struct PrefetchedPlans {
+  static constexpr std::uint32_t kEpochs = 2;
+
+  static PrefetchedPlans& get_or_create(const FixedSide& fixed) {
+    const std::span<const EntryIndex> offsets = fixed.lengths.offsets;
+    if (!fixed.epoch_cache->has_value())
+      *fixed.epoch_cache = std::make_shared<PrefetchedPlans>(PrefetchedPlans{{offsets.begin(), offsets.end()}, {}});
+    return *std::any_cast<std::shared_ptr<PrefetchedPlans>&>(*fixed.epoch_cache);
+  }
+
+  /// A copy of the row offsets for the background threads, because a worker's share of the rows can change while they
+  /// run.
+  std::vector<EntryIndex> offsets;
+  std::map<std::uint32_t, std::future<SamplingPlan>> plans;
+};
+
+/// Returns the norm of the mean direction of the nonzero rows, or 0 if there are too few rows for it to be meaningful.
+double mean_direction_norm(const FactorTable& table) {
+  constexpr RowIndex kFewestRows = 200;
+  constexpr RowIndex kEnoughRows = 20'000;  // Rows are in random order, so the first ones are a random sample.
+  std::vector<double> sum(table.rank() - 1);
+  RowIndex count = 0;
+  for (const RowRange held : table.held()) {
+    for (RowIndex r = held.begin; r < held.end && count < kEnoughRows; ++r) {
+      const std::span<const float> row = table.row(r);
+      if (std::ranges::all_of(row, [](float value) { return value == 0.0F; })) continue;
+      for (std::size_t c = 0; c < sum.size(); ++c) sum[c] += row[c];
+      ++count;
+    }
+  }
+  return count < kFewestRows ? 0.0 : std::sqrt(std::inner_product(sum.begin(), sum.end(), sum.begin(), 0.0)) / count;
+}
+
+SamplingPlan plan_of_epoch(const TrainOptions& options, const FixedSide& fixed, std::uint32_t epoch) {
+  return plan_sampling(fixed.lengths, fixed.side, fixed.moved_rows, negatives_of_epoch(options, epoch), options.seed,
+                       std::uint64_t{epoch} << 17U | static_cast<std::uint64_t>(fixed.side));
+}
+
+SamplingPlan prefetched_plan(const TrainOptions& options, FixedSide fixed, std::uint32_t epoch) {
+  PrefetchedPlans& ahead = PrefetchedPlans::get_or_create(fixed);
+  auto ready = ahead.plans.extract(epoch);
+  ahead.plans.erase(ahead.plans.begin(), ahead.plans.lower_bound(epoch));
+  fixed.lengths.offsets = ahead.offsets;
+  for (std::uint32_t later = epoch + 1; later <= std::min(epoch + PrefetchedPlans::kEpochs, options.epochs); ++later) {
+    if (!ahead.plans.contains(later))
+      ahead.plans[later] = std::async(std::launch::async | std::launch::deferred, plan_of_epoch, options, fixed, later);
+  }
+  return ready ? ready.mapped().get() : plan_of_epoch(options, fixed, epoch);
+}
+
+/// A GPU gets plans that were computed beside its work.
+SamplingPlan next_plan(const TrainOptions& options, const FixedSide& fixed, std::uint32_t epoch, bool is_for_gpu) {
+  return is_for_gpu && fixed.epoch_cache != nullptr ? prefetched_plan(options, fixed, epoch)
+                                                    : plan_of_epoch(options, fixed, epoch);
+}
+
+/// `slot_of` returns the index in `table` of a row of the plan.
+std::unique_ptr<Buffer> draw_planned(Backend& backend, const TrainOptions& options, SamplingPlan plan, Side side,
+                                     std::uint32_t epoch, const Buffer& table, const auto& slot_of) {
+  for (std::vector<RowIndex>* rows : {&plan.pool, &plan.clustered})
+    std::ranges::transform(*rows, rows->begin(), slot_of);
+  return backend.draw_negatives(
+      plan.draw(table, side, negatives_of_epoch(options, epoch), static_cast<float>(temperature_of(options, epoch))));
+}
+
+std::unique_ptr<Buffer> draw_negatives(Backend& backend, const TrainOptions& options, const FixedSide& fixed,
+                                       std::uint32_t epoch) {
+  if (fixed.samples != nullptr) return backend.load_negatives(*fixed.samples);
+  return draw_planned(backend, options, next_plan(options, fixed, epoch, device_of(backend) != nullptr), fixed.side,
+                      epoch, *fixed.table,
+                      [&](RowIndex row) { return fixed.row_slots.empty() ? row : fixed.row_slots[row]; });
+}
+
 /// A sweep of gradient steps. An update of a model is a short warm-started run, so `SolveMode::kRefine` takes the same
 /// steps as training.
 class SoftmaxSweep final : public RowSweep {
@@ -64,76 +139,7 @@ class SoftmaxSweep final : public RowSweep {
   std::unique_ptr<Buffer> negatives_;
 };
 
-/// Sampling plans for the coming epochs. A plan does not depend on the factors, so background threads compute it while
-/// a GPU trains the earlier epochs.
-struct PrefetchedPlans {
-  static constexpr std::uint32_t kEpochs = 2;
-
-  static PrefetchedPlans& get_or_create(const FixedSide& fixed) {
-    const std::span<const EntryIndex> offsets = fixed.lengths.offsets;
-    if (!fixed.epoch_cache->has_value())
-      *fixed.epoch_cache = std::make_shared<PrefetchedPlans>(PrefetchedPlans{{offsets.begin(), offsets.end()}, {}});
-    return *std::any_cast<std::shared_ptr<PrefetchedPlans>&>(*fixed.epoch_cache);
-  }
-
-  /// A copy of the row offsets for the background threads, because a worker's share of the rows can change while they
-  /// run.
-  std::vector<EntryIndex> offsets;
-  std::map<std::uint32_t, std::future<SamplingPlan>> plans;
-};
-
-std::uint64_t sampling_rng_stream(Side side, std::uint32_t epoch, std::uint32_t part) {
-  return (std::uint64_t{epoch} << 16U | part) << 1U | static_cast<std::uint64_t>(side);
-}
-
-/// Returns the norm of the mean direction of the nonzero rows, or 0 if there are too few rows for it to be meaningful.
-double mean_direction_norm(const FactorTable& table) {
-  constexpr RowIndex kFewestRows = 200;
-  constexpr RowIndex kEnoughRows = 20'000;  // Rows are in random order, so the first ones are a random sample.
-  std::vector<double> sum(table.rank() - 1);
-  RowIndex count = 0;
-  for (RowIndex r = 0; r < table.rows() && count < kEnoughRows; ++r) {
-    const std::span<const float> row = table.row(r);
-    if (std::ranges::all_of(row, [](float value) { return value == 0.0F; })) continue;
-    for (std::size_t c = 0; c < sum.size(); ++c) sum[c] += row[c];
-    ++count;
-  }
-  return count < kFewestRows ? 0.0 : std::sqrt(std::inner_product(sum.begin(), sum.end(), sum.begin(), 0.0)) / count;
-}
-
 }  // namespace
-
-std::unique_ptr<Buffer> draw_negatives(Backend& backend, const TrainOptions& options, const FixedSide& fixed,
-                                       std::uint32_t epoch, std::uint32_t part, std::uint32_t parts) {
-  const auto negatives_of = [&](std::uint32_t of_epoch) {
-    constexpr std::uint32_t kFewestOfPart = 64;
-    const std::uint32_t all = negatives_of_epoch(options, of_epoch);
-    return std::max(all / parts, std::min(all, kFewestOfPart));
-  };
-  const auto start_plan = [&](std::launch policy, const RowLengths& lengths, std::uint32_t of_epoch) {
-    return std::async(policy, plan_sampling, lengths, fixed.side, fixed.moved_rows, negatives_of(of_epoch),
-                      options.seed, sampling_rng_stream(fixed.side, of_epoch, part));
-  };
-  std::future<SamplingPlan> planned = start_plan(std::launch::deferred, fixed.lengths, epoch);
-  if (fixed.epoch_cache != nullptr && device_of(backend) != nullptr) {
-    PrefetchedPlans& ahead = PrefetchedPlans::get_or_create(fixed);
-    if (auto ready = ahead.plans.extract(epoch)) planned = std::move(ready.mapped());
-    ahead.plans.erase(ahead.plans.begin(), ahead.plans.lower_bound(epoch));
-    for (std::uint32_t later = epoch + 1; later <= std::min(epoch + PrefetchedPlans::kEpochs, options.epochs);
-         ++later) {
-      if (!ahead.plans.contains(later))
-        ahead.plans[later] =
-            start_plan(std::launch::async | std::launch::deferred, {fixed.lengths.rows, ahead.offsets}, later);
-    }
-  }
-  SamplingPlan plan = planned.get();
-  for (std::vector<RowIndex>* rows : {&plan.pool, &plan.clustered}) {
-    for (RowIndex& row : *rows) row = fixed.row_slots.empty() ? row : fixed.row_slots[row];
-  }
-  const std::uint32_t negatives = negatives_of(epoch);
-  return backend.draw_negatives(
-      plan.draw(*fixed.table, fixed.side, negatives, static_cast<float>(temperature_of(options, epoch))));
-}
 
 void SoftmaxSolver::constrain(Side side, bool is_warm, std::span<float> row) const {
   const std::span<float> direction = row.first(row.size() - 1);
@@ -148,11 +154,25 @@ std::unique_ptr<RowSweep> SoftmaxSolver::begin_sweep(Backend& backend, const Fix
   return std::make_unique<SoftmaxSweep>(backend, options_, fixed, epoch);
 }
 
-std::vector<RowIndex> SoftmaxSolver::sampled_rows(const FixedSide& fixed, std::uint32_t epoch) const {
-  SamplingPlan plan = plan_sampling(fixed.lengths, fixed.side, fixed.moved_rows, negatives_of_epoch(options_, epoch),
-                                    options_.seed, sampling_rng_stream(fixed.side, epoch, 0));
-  plan.pool.insert(plan.pool.end(), plan.clustered.begin(), plan.clustered.end());
-  return std::move(plan.pool);
+SampledRows SoftmaxSolver::sampled_rows(const FixedSide& fixed, std::uint32_t epoch) const {
+  const SamplingPlan plan = next_plan(options_, fixed, epoch, true);
+  std::vector<RowIndex> rows = plan.pool;
+  if (!rows.empty()) rows.insert(rows.end(), plan.clustered.begin(), plan.clustered.end());
+  std::ranges::sort(rows);
+  rows.erase(std::ranges::unique(rows).begin(), rows.end());
+  return {rows, [rows, plan, epoch, options = options_, side = fixed.side](Backend& backend, const Buffer& table) {
+            const auto slot_of = [&](RowIndex row) {
+              return static_cast<RowIndex>(std::ranges::lower_bound(rows, row) - rows.begin());
+            };
+            return backend.read_negatives(*draw_planned(backend, options, plan, side, epoch, table, slot_of));
+          }};
+}
+
+RowIndex SoftmaxSolver::most_sampled_rows(RowIndex fixed_rows) const {
+  std::uint32_t negatives = 0;
+  for (std::uint32_t epoch = 1; epoch <= options_.epochs; ++epoch)
+    negatives = std::max(negatives, negatives_of_epoch(options_, epoch));
+  return std::min(fixed_rows, pool_size_for(fixed_rows, negatives));
 }
 
 /// Runs a step without negatives. Its sums then do not depend on the factors being solved, so zeros replace them.

@@ -17,18 +17,19 @@ class SoftmaxSolver final : public RowSolver {
                                     RowIndex item, ThreadPool& pool) const override;
   [[nodiscard]] std::unique_ptr<TileSolver> make_tile_solver(const TileInputs& inputs,
                                                              bool sums_products) const override;
-  [[nodiscard]] std::vector<RowIndex> sampled_rows(const FixedSide& fixed, std::uint32_t epoch) const override;
+  [[nodiscard]] SampledRows sampled_rows(const FixedSide& fixed, std::uint32_t epoch) const override;
+  [[nodiscard]] RowIndex most_sampled_rows(RowIndex fixed_rows) const override;
   void sum_entries(Backend& backend, const SumStep& step, const CompressedRows& entries,
                    std::span<float> sums) const override;
   void apply_trend(float trend, float count, std::span<float> item) const override;
   [[nodiscard]] WorkModel work_model() const override;
   [[nodiscard]] std::string advice_on_quality() const override;
-  void begin_tiles(const FixedSide& own_users, std::uint32_t epoch, TileInputs& inputs) const override;
+  void begin_tiles(const FixedSide& own, std::uint32_t epoch, TileInputs& inputs) const override;
   [[nodiscard]] Objective objective_of_epoch(std::uint32_t epoch) const override;
   [[nodiscard]] Collapse detect_collapse(const FactorTable& items) const override;
   /// The first two epochs establish the users' normalizers and the coarse structure.
   [[nodiscard]] std::uint32_t full_sweep_epochs() const override { return 2; }
-  /// Returns false, because solving a user needs negatives sampled from all items, so the items cannot be partitioned.
+  /// Returns false, because a user's step is not a sum over its items.
   [[nodiscard]] bool can_tile_users() const override { return false; }
   [[nodiscard]] UpdatePlan update_plan() const override { return {.epochs = 12, .rare_item_entries = 3}; }
   [[nodiscard]] MemoryShape::Solver kernel() const override { return MemoryShape::Solver::kSoftmax; }
@@ -37,11 +38,5 @@ class SoftmaxSolver final : public RowSolver {
  private:
   TrainOptions options_;
 };
-
-/// Samples the negatives of an epoch. If `fixed` is one of several `parts` of a matrix, samples only that part's share
-/// of them, subject to a minimum per part.
-[[nodiscard]] std::unique_ptr<Buffer> draw_negatives(Backend& backend, const TrainOptions& options,
-                                                     const FixedSide& fixed, std::uint32_t epoch,
-                                                     std::uint32_t part = 0, std::uint32_t parts = 1);
 
 }  // namespace concerto

@@ -18,13 +18,13 @@ class SoftmaxTiles final : public TileSolver {
   void sum(std::uint32_t /*pass*/, RowRange tile, std::span<float> sums) override {
     const TileProblem& problem = inputs_->problem;
     inputs_->backend->softmax_step(
-        {problem.ratings, problem.users, problem.negatives, problem.items, tile, problem.terms, sums});
+        {problem.ratings, problem.fixed, problem.negatives, problem.moved, tile, problem.terms, sums});
   }
 
   void solve(std::uint32_t /*pass*/, RowRange slice, std::span<const float> totals, std::span<float> results) override {
-    const FactorTable& items = inputs_->host_items();
+    const FactorTable& items = inputs_->host_rows();
     const std::size_t floats = softmax_sum_floats(rank_);
-    for_each_item(*inputs_, slice.size(), [&](RowIndex k) {
+    for_each_index(*inputs_->backend, slice.size(), [&](RowIndex k) {
       const std::span<float> row = results.subspan(std::size_t{k} * rank_, rank_);
       std::ranges::copy(items.row(slice.begin + k), row.begin());
       move_row(inputs_->problem.terms, totals.subspan(k * floats, floats), row);
@@ -38,8 +38,8 @@ class SoftmaxTiles final : public TileSolver {
 
 }  // namespace
 
-void SoftmaxSolver::begin_tiles(const FixedSide& own_users, std::uint32_t epoch, TileInputs& inputs) const {
-  inputs.prepared = draw_negatives(*inputs.backend, options_, own_users, epoch, inputs.worker, inputs.workers);
+void SoftmaxSolver::begin_tiles(const FixedSide& own, std::uint32_t epoch, TileInputs& inputs) const {
+  inputs.prepared = inputs.backend->load_negatives(*own.samples);
   inputs.problem.negatives = inputs.prepared.get();
   inputs.problem.terms = softmax_terms(options_, Side::kItems, epoch);
 }

@@ -69,7 +69,7 @@ FactorTable solve_against_all(Backend& backend, const FixedItems& all, const Com
   step.is_of_half_sweep = false;  // a user's factors do not depend on who else is folded in
   step.cg_steps = kCgStepsPerRound;
   step.prior = prior;
-  step.cold_rows = objective.needs_gram() ? items.rows() - all.trained_rows : 0;
+  step.fixed_rows = objective.needs_gram() ? all.trained_rows : 0;
   backend.solve_rows(step);
   backend.read_rows(*target, step.rows, users);
   if (step.inner == InnerSolver::kCholesky) return users;

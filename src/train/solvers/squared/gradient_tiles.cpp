@@ -61,7 +61,7 @@ class ConjugateGradientTiles final : public TileSolver {
   void sum(std::uint32_t pass, RowRange tile, std::span<float> sums) override {
     if (pass == 0) begin_tile(tile);
     inputs_->backend->sum_products(
-        {problem_->ratings, problem_->users, tile, problem_->objective, product_form(pass), input_vectors(pass)}, sums);
+        {problem_->ratings, problem_->fixed, tile, problem_->objective, product_form(pass), input_vectors(pass)}, sums);
   }
 
   void solve(std::uint32_t pass, RowRange slice, std::span<const float> totals, std::span<float> results) override {
@@ -70,7 +70,7 @@ class ConjugateGradientTiles final : public TileSolver {
     const auto vectors = input_vectors(pass).subspan(first * rank_, residuals_.size());
     apply_shared_terms(vectors);
     std::ranges::fill(results, 0.0F);
-    for_each_item(*inputs_, slice.size(), [&](std::size_t k) {
+    for_each_index(*inputs_->backend, slice.size(), [&](std::size_t k) {
       const auto total = totals.subspan(k * sum_floats(pass), sum_floats(pass));
       const auto result = results.subspan(k * result_floats(pass), result_floats(pass));
       if (pass == 0) {
@@ -86,7 +86,7 @@ class ConjugateGradientTiles final : public TileSolver {
 
   std::span<const float> apply(std::uint32_t pass, std::span<const float> results) override {
     if (pass == last_pass_) return finish_tile(results);
-    for_each_item(*inputs_, tile_.size(), [&](std::size_t k) {
+    for_each_index(*inputs_->backend, tile_.size(), [&](std::size_t k) {
       const auto result = results.subspan(k * result_floats(pass), result_floats(pass));
       if (pass > 0) add_scaled(row(solutions_, k), result.front(), row(directions_, k), row(updated_solutions_, k));
       std::ranges::copy(result.subspan(1), row(directions_, k).begin());
@@ -123,15 +123,15 @@ class ConjugateGradientTiles final : public TileSolver {
   void begin_tile(RowRange tile) {
     tile_ = tile;
     for (std::vector<float>* rows : {&directions_, &updated_solutions_}) {
-      // Reserve one extra row, because a later tile may be larger by at most one row.
-      if (rows->empty()) reserve_large(*rows, (std::size_t{tile.size()} + 1) * rank_);
+      // Later tiles have about the same size.
+      if (rows->empty()) reserve_large(*rows, (std::size_t{tile.size()} + tile.size() / 8) * rank_);
       rows->resize(std::size_t{tile.size()} * rank_);
     }
-    const FactorTable& items = inputs_->host_items();
+    const FactorTable& items = inputs_->host_rows();
     const bool is_padded = items.stride() != rank_;
     solutions_ = {is_padded ? updated_solutions_.data() : items.row(tile.begin).data(), updated_solutions_.size()};
     if (!is_padded) return;
-    for_each_item(*inputs_, tile.size(), [&](RowIndex k) {
+    for_each_index(*inputs_->backend, tile.size(), [&](RowIndex k) {
       std::ranges::copy(items.row(tile.begin + k), row(updated_solutions_, k).begin());
     });
   }
@@ -141,9 +141,9 @@ class ConjugateGradientTiles final : public TileSolver {
     items_.assign(slice.size(), {});
     residuals_.resize(items_.size() * rank_);
     user_sums_.resize(has_biases_ ? residuals_.size() : 0);
-    for_each_item(*inputs_, items_.size(), [&](std::size_t k) {
+    for_each_index(*inputs_->backend, items_.size(), [&](std::size_t k) {
       const auto count = static_cast<double>(inputs_->counts[slice.begin + k]);
-      items_[k].penalty = objective.penalty(count, inputs_->users);
+      items_[k].penalty = objective.penalty(count, inputs_->fixed_rows);
       items_[k].divisor = count > 0.0 ? count + objective.bias_penalty(count) : 0.0;
       items_[k].steps = count > 0.0 ? problem_->variant.steps(count, last_pass_) : 0;
       if (!has_biases_) return;
@@ -162,7 +162,7 @@ class ConjugateGradientTiles final : public TileSolver {
   void apply_shared_terms(std::span<const float> vectors) {
     products_.assign(vectors.size(), 0.0F);
     if (!base_.empty()) inputs_->backend->multiply_vectors(base_, rank_, vectors, products_);
-    for_each_item(*inputs_, items_.size(), [&](std::size_t k) {
+    for_each_index(*inputs_->backend, items_.size(), [&](std::size_t k) {
       add_scaled(row(products_, k), items_[k].penalty, row(vectors, k));
       if (!has_biases_ || items_[k].divisor == 0.0) return;
       const auto sum = row(user_sums_, k);
@@ -195,7 +195,7 @@ class ConjugateGradientTiles final : public TileSolver {
   /// Writes the next conjugate gradient search direction of each item that takes another step.
   void write_directions(std::uint32_t pass, std::span<const float> last, std::span<float> results) {
     if (!inverse_.empty()) inputs_->backend->multiply_vectors(inverse_, rank_, residuals_, products_);
-    for_each_item(*inputs_, items_.size(), [&](std::size_t k) {
+    for_each_index(*inputs_->backend, items_.size(), [&](std::size_t k) {
       ItemSolveState& item = items_[k];
       const double before = std::exchange(item.norm, 0.0);
       if (pass >= item.steps) return;
@@ -226,13 +226,13 @@ class ConjugateGradientTiles final : public TileSolver {
   }
 
   std::span<const float> finish_tile(std::span<const float> results) {
-    const FactorTable& before = inputs_->host_items();
+    const FactorTable& before = inputs_->host_rows();
     const auto momentum = static_cast<float>(problem_->momentum);
     const auto moved_on = [momentum](float value, float old) { return add_product(value, momentum, value - old); };
     const std::size_t floats = rank_ + (has_biases_ ? 1 : 0);
     std::vector<float>& finished = has_biases_ ? with_biases_ : updated_solutions_;
     finished.resize(tile_.size() * floats);
-    for_each_item(*inputs_, tile_.size(), [&](RowIndex k) {
+    for_each_index(*inputs_->backend, tile_.size(), [&](RowIndex k) {
       const auto result = results.subspan(k * result_floats(last_pass_));
       const auto out = std::span(finished).subspan(k * floats, floats);
       if (result[1] == 0.0F) return void(std::ranges::fill(out, 0.0F));

@@ -35,6 +35,10 @@ class SquaredSweep final : public RowSweep {
  public:
   SquaredSweep(Backend& backend, TrainOptions options, const FixedSide& fixed, const CgVariant& variant)
       : backend_(backend), options_(std::move(options)), fixed_(fixed), variant_(variant) {
+    if (!fixed.gram.empty()) {
+      gram_ = backend.prepare_part(*fixed.table, options_.rank, fixed.gram);
+      return;
+    }
     if (!fixed.partial_gram.sum.empty()) gram_ = backend.load_gram(options_.rank, fixed.partial_gram.sum);
     const auto add = [&](RowRange rows) { return backend.update_gram(*gram_, *fixed.table, rows, 1.0F); };
     if (gram_ != nullptr && std::ranges::all_of(fixed.partial_gram.missing_rows, add)) return;
@@ -69,10 +73,9 @@ class SquaredSweep final : public RowSweep {
                    .variant = is_training ? variant_ : CgVariant(),
                    .losses = moved.losses,
                    .short_rows = short_rows_,
-                   .cold_rows = device_ != nullptr ? fixed_.cold_rows : 0};
+                   .fixed_rows = penalized_rows()};
     if (!is_training) choose_inner_solver(moved.effort == SolveMode::kFromScratch, step);
-    const bool needs_sums = moved.absent != nullptr || (step.prior != nullptr && !backend_.takes_prior(step)) ||
-                            (fixed_.cold_rows > 0 && step.objective.needs_gram() && device_ == nullptr);
+    const bool needs_sums = moved.absent != nullptr || (step.prior != nullptr && !backend_.takes_prior(step));
     if (is_training && device_ != nullptr && !needs_sums)
       return device_->solve_ranges(step, ranges, moved.device_prior);
     for (const RowRange rows : ranges) {
@@ -82,6 +85,8 @@ class SquaredSweep final : public RowSweep {
   }
 
  private:
+  [[nodiscard]] RowIndex penalized_rows() const { return fixed_.lengths.rows - fixed_.cold_rows; }
+
   void choose_inner_solver(bool is_exact, SolveStep& step) const {
     // Without a penalty, the system of a short row is singular.
     const bool can_factor = options_.rank <= kMaxCholeskyRank && step.objective.regularization > 0.0;
@@ -91,7 +96,8 @@ class SquaredSweep final : public RowSweep {
   }
 
   void solve_slices(const MovedSide& moved, std::span<const RowRange> ranges) {
-    SubspaceStep step{moved.ratings, fixed_.table, gram_.get(), moved.table, {}, options_.objective, options_.slice};
+    SubspaceStep step{moved.ratings,      fixed_.table,   gram_.get(),     moved.table, {},
+                      options_.objective, options_.slice, penalized_rows()};
     if (device_ != nullptr) return device_->solve_ranges(step, ranges);
     for (const RowRange rows : ranges) {
       step.rows = rows;
@@ -101,13 +107,13 @@ class SquaredSweep final : public RowSweep {
 
   void solve_summed(const SolveStep& step, const MovedSide& moved) {
     const RowRange held{0, fixed_.lengths.rows - static_cast<RowIndex>(std::ranges::count(fixed_.row_slots, kNoRow))};
+    if (packed_gram_.empty()) packed_gram_ = copy_to_host(backend_, fixed_.gram);
     if (packed_gram_.empty() && step.objective.needs_gram()) {
       packed_gram_ = PackedGram(backend_, {held.end, options_.rank}, {&held, 1}).of(*fixed_.table);
       for (std::size_t k = 0; moved.absent != nullptr && k < packed_gram_.size(); ++k)
         packed_gram_[k] += static_cast<float>(moved.absent->gram[k]);
     }
-    solve_from_sums(backend_, step, moved.entries, options_.rank, packed_gram_, fixed_.lengths.rows - fixed_.cold_rows,
-                    moved.absent);
+    solve_from_sums(backend_, step, moved.entries, options_.rank, packed_gram_, penalized_rows(), moved.absent);
   }
 
   Backend& backend_;
@@ -146,8 +152,12 @@ std::unique_ptr<RowSweep> SquaredSolver::begin_sweep(Backend& backend, const Fix
                                         cg_variant_for_epoch(epoch, fixed.lengths.rows));
 }
 
-void SquaredSolver::begin_tiles(const FixedSide& /*own_users*/, std::uint32_t epoch, TileInputs& inputs) const {
-  inputs.problem.variant = cg_variant_for_epoch(epoch, inputs.users);
+void SquaredSolver::begin_tiles(const FixedSide& own, std::uint32_t epoch, TileInputs& inputs) const {
+  inputs.problem.variant = cg_variant_for_epoch(epoch, inputs.fixed_rows);
+  inputs.problem.gram = own.gram;
+  if (own.gram.empty() || device_of(*inputs.backend) == nullptr) return;
+  inputs.prepared = inputs.backend->prepare_part(*own.table, options_.rank, own.gram);
+  inputs.problem.prepared_gram = inputs.prepared.get();
 }
 
 std::unique_ptr<TileSolver> SquaredSolver::make_tile_solver(const TileInputs& inputs, bool sums_products) const {

@@ -17,7 +17,7 @@ class SquaredSolver final : public RowSolver {
                                     RowIndex item, ThreadPool& pool) const override;
   [[nodiscard]] std::unique_ptr<TileSolver> make_tile_solver(const TileInputs& inputs,
                                                              bool sums_products) const override;
-  void begin_tiles(const FixedSide& own_users, std::uint32_t epoch, TileInputs& inputs) const override;
+  void begin_tiles(const FixedSide& own, std::uint32_t epoch, TileInputs& inputs) const override;
   [[nodiscard]] double scheduled_momentum(std::uint32_t epoch, Side side) const override;
   [[nodiscard]] bool starts_positive() const override;
   void apply_trend(float trend, float count, std::span<float> item) const override;

@@ -20,21 +20,21 @@ class SystemSolver final : public TileSolver {
 
   void sum(std::uint32_t /*pass*/, RowRange tile, std::span<float> sums) override {
     const TileProblem& problem = inputs_->problem;
-    inputs_->backend->sum_systems({problem.ratings, problem.users, tile, problem.objective}, sums);
+    inputs_->backend->sum_systems({problem.ratings, problem.fixed, tile, problem.objective}, sums);
   }
 
   void solve(std::uint32_t /*pass*/, RowRange slice, std::span<const float> totals, std::span<float> results) override {
     const TileProblem& problem = inputs_->problem;
     const RowRange all{0, slice.size()};
     FactorTable rows = FactorTable::for_overwrite({all.end, shape_.rank, shape_.biases});
-    rows.copy_rows(inputs_->host_items(), slice, 0);
+    rows.copy_rows(inputs_->host_rows(), slice, 0);
     const std::unique_ptr<Buffer> target = upload_table(rows, *inputs_->backend);
     inputs_->backend->solve_systems({.target = target.get(),
                                      .rows = all,
                                      .systems = totals,
                                      .counts = std::span(inputs_->counts).subspan(slice.begin, slice.size()),
                                      .gram = problem.gram,
-                                     .fixed_rows = inputs_->users,
+                                     .fixed_rows = inputs_->fixed_rows,
                                      .objective = problem.objective,
                                      .inner = problem.inner,
                                      .cg_steps = problem.cg_steps,

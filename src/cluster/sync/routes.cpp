@@ -1,0 +1,67 @@
+// Builds routes from lists of rows (see routes.hpp).
+#include "cluster/sync/routes.hpp"
+
+#include <utility>
+
+namespace concerto {
+namespace {
+
+Route route_from(const RowStore& source, std::vector<RowIndex> sent, std::vector<RowRange> parts,
+                 const RowStore& destination, const RowsByPeer& received) {
+  std::vector<RowIndex> rows;
+  std::vector<RowIndex> sizes;
+  for (const std::vector<RowIndex>& list : received) {
+    rows.insert(rows.end(), list.begin(), list.end());
+    sizes.push_back(static_cast<RowIndex>(list.size()));
+  }
+  return {source.list(std::move(sent)),
+          destination.list(std::move(rows)),
+          {std::move(parts), back_to_back(sizes), packed_floats(source.shape(), false)}};
+}
+
+}  // namespace
+
+std::vector<RowIndex> join_lists(const RowsByPeer& lists, std::vector<RowRange>& parts) {
+  std::vector<RowIndex> rows;
+  for (std::size_t peer = 0; peer < lists.size(); ++peer) {
+    if (peer == 0 || lists[peer] != lists[peer - 1]) rows.insert(rows.end(), lists[peer].begin(), lists[peer].end());
+    parts.push_back({static_cast<RowIndex>(rows.size() - lists[peer].size()), static_cast<RowIndex>(rows.size())});
+  }
+  return rows;
+}
+
+Route make_route(const RowStore& source, const RowsByPeer& sent, const RowStore& destination,
+                 const RowsByPeer& received) {
+  std::vector<RowRange> parts;
+  std::vector<RowIndex> rows = join_lists(sent, parts);
+  return route_from(source, std::move(rows), std::move(parts), destination, received);
+}
+
+Route route_to_all(const RowStore& source, const TableShards& shards, const ShardedOptions& sharding,
+                   std::span<const RowIndex> rows, const RowStore& destination) {
+  const bool is_replica = &source == &destination;
+  std::vector<RowIndex> own;
+  RowsByPeer received(sharding.ranks);
+  for_each_with_block(shards, rows, [&](std::size_t block, RowIndex k) {
+    if (shards.owners[block] == sharding.rank) own.push_back(rows[k]);
+    received[shards.owners[block]].push_back(is_replica ? rows[k] : k);
+  });
+  std::vector parts(sharding.ranks, RowRange{0, static_cast<RowIndex>(own.size())});
+  if (is_replica) {
+    parts[sharding.rank] = {};
+    received[sharding.rank].clear();
+    if (sharding.ranks == 1) own.clear();
+  }
+  return route_from(source, std::move(own), std::move(parts), destination, received);
+}
+
+RowsByPeer exchange_lists(const data::Team& team, const RowsByPeer& lists) {
+  std::vector<data::Message> messages(lists.size());
+  for (std::size_t peer = 0; peer < lists.size(); ++peer) append_fields(messages[peer], lists[peer]);
+  RowsByPeer received;
+  for (const data::Message& message : team.exchange(std::move(messages)))
+    RecordDecoder(message).read_trusted(received.emplace_back());
+  return received;
+}
+
+}  // namespace concerto
