@@ -471,19 +471,19 @@ std::vector<Key> replication_keys(ReplicationConfig& replication) {
        "that it needs are older. A larger value reduces the waiting for slow workers, but lets workers compute with "
        "older factors."},
       {"replication.layout", WordKey{replication.layout, {"auto", "replicated", "partitioned"}},
-       "Where the factors of the longer side, users or items, are kept. With \"replicated\", every worker has all of "
-       "them. With \"partitioned\", each worker has only its own. \"auto\" partitions them if that is predicted to be "
-       "faster, or if the replicated layout does not fit in memory."},
+       "Where the factors are kept. With \"replicated\", every worker has all of them. With \"partitioned\", each "
+       "worker has its own rows, and mirrors of the rows that its interactions name. \"auto\" partitions them unless "
+       "another setting needs replicas."},
       {"replication.collective", WordKey{replication.collective, {"auto", "factors", "grams"}},
-       "What synchronous ALS workers exchange: the updated factors (\"factors\"), or partial Gram matrices of the "
-       "items (\"grams\"). The softmax loss sends gradients in their place. With \"grams\", user factors need not be "
-       "sent. \"auto\" chooses the option that causes less traffic."},
+       "What synchronous ALS workers exchange. With \"factors\", every updated row goes to all workers, so the layout "
+       "is replicated. With \"grams\", all items are solved from partial Gram matrices, or from gradients with the "
+       "softmax loss, so user factors need not be sent. \"auto\" chooses the cheaper way for each row."},
       {"replication.rounds", CountKey{replication.rounds, 0, 4096},
        "For ALS and iALS++: the number of steps into which a worker divides a sweep. The results of one step are sent "
-       "while the next is computed. If 0, the number is chosen automatically. It is normally 16, and as low as 4 if "
-       "the steps would otherwise be very short."},
+       "while the next is computed. If 0, the number is chosen from the size of the data."},
       {"replication.digest_every", CountKey{replication.digest_every, 0, kMostEpochs},
-       "The number of epochs between checks that all workers have identical factors. 0 turns the check off."},
+       "The number of epochs between checks that the workers' copies of the factors are identical. 0 turns the check "
+       "off."},
       {"replication.replicas", CountKey{replication.replicas, 1, 1024, "all"},
        "For SGD: the number of workers that hold each user's factors, including the owner. With n replicas, up to n - "
        "1 workers can fail at once without any factors being lost."},
@@ -492,11 +492,11 @@ std::vector<Key> replication_keys(ReplicationConfig& replication) {
        "of the bandwidth times twice the round-trip time is enough. With a larger window, new versions of the factors "
        "queue behind old ones in the network."},
       {"replication.precision", WordKey{replication.precision, {"int16", "fp32", "int8"}},
-       "The precision in which the replicated layout sends factors. \"int16\" halves the traffic of asynchronous "
+       "The precision in which workers send rows of factors. \"int16\" halves the traffic of asynchronous "
        "training, with an error of at most 2^-15 of the largest value in each row, and sends exact rows at level "
        "\"strong\". \"int8\" sends the change of each value in 8 bits at every level, which takes about a quarter of "
-       "the bytes of \"fp32\". It cannot be combined with compute.deterministic, or with GPUs that exchange factors "
-       "through NCCL. SGD always uses \"fp32\"."},
+       "the bytes of \"fp32\". It cannot be combined with compute.deterministic. SGD and partial sums always use "
+       "\"fp32\"."},
       {"replication.sample_seconds", RealKey{replication.sample_seconds, kNotNegative},
        "For asynchronous training: the interval in seconds between measurements of how much the replicas differ "
        "(consistency_index in the report). 0 turns the measurements off."},

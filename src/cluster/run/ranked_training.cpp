@@ -356,8 +356,12 @@ void RankedTraining::agree_on_layout(RankSteps& steps) {
   if (steps.rank() != 0 || founders_ == 1) return;
   const std::string line = describe_layout(inputs().config, inputs().options, layout_, JobShape(inputs().data.train));
   if (!line.empty()) log_.info(line);
-  if (layout_.fetch_rounds > 0 && inputs().config.replication.precision == "int8")
+  if (inputs().config.replication.precision != "int8" || !layout_.is_partitioned) return;
+  if (layout_.fetch_rounds > 0) {
     log_.warn("replication.precision has no effect, because the mirrors do not fit in memory and are fetched exactly");
+  } else if (layout_.wide_above == 0) {
+    log_.warn("replication.precision has no effect, because the workers exchange only sums");
+  }
 }
 
 /// Whether any epoch is left to train asynchronously is known only once the state has been read.

@@ -41,7 +41,7 @@ class PartitionedTest(ElasticJobsTest):
         self.train(0, *PARTITIONED, "solver.epochs=5")
         expected, rmse = self.loss(), self.rmse_of("out/model")
         for ranks in (2, 3):
-            self.assertIn("the users are partitioned", self.train(ranks, *PARTITIONED, "solver.epochs=5"))
+            self.assertIn("the factors are partitioned", self.train(ranks, *PARTITIONED, "solver.epochs=5"))
             self.assertEqual(self.read_json("report.json")["replication"]["layout"], "partitioned")
             self.assertAlmostEqual(self.loss(), expected, delta=1e-5 * expected)
             self.assertAlmostEqual(self.rmse_of("out/model"), rmse, delta=1e-4)

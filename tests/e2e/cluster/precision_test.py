@@ -48,7 +48,7 @@ class PrecisionTest(ElasticJobsTest):
                 ("model.objective=explicit", "solver.kind=als"), ("data.item_features=items.csv",)]):
             with self.subTest(settings=settings):
                 exact_loss, exact = self.measure(2, *REPLICATED, *settings)
-                loss, rounded = self.measure(2, INT8, *settings)
+                loss, rounded = self.measure(2, *REPLICATED, INT8, *settings)
                 self.assertAlmostEqual(loss / exact_loss, 1, delta=0.02 if "model.loss=softmax" in settings else 0.005)
                 for sent, before in zip(rounded["bytes_sent"], exact["bytes_sent"], strict=True):
                     self.assertLess(sent, 0.3 * before)
@@ -63,7 +63,7 @@ class PrecisionTest(ElasticJobsTest):
                 self.assertLess(sum(rounded["bytes_sent"]), 0.75 * sum(exact["bytes_sent"]))
 
     def test_a_resumed_job_gives_the_same_model_on_other_workers(self):
-        settings = (INT8, "output.checkpoints=checkpoints", "output.checkpoint_every=5")
+        settings = (*REPLICATED, INT8, "output.checkpoints=checkpoints", "output.checkpoint_every=5")
         self.train(2, *settings)
         expected = self.model()
         self.assertIn("5 of 8 epochs", self.train(3, *settings, "--resume"))
@@ -98,14 +98,16 @@ class PrecisionTest(ElasticJobsTest):
                 joiner.await_end(4)
                 self.assertAlmostEqual(self.read_json("report.json")["final"]["loss"] / exact_loss, 1, delta=0.05)
 
-    def test_the_layout_follows_the_bytes_and_an_idle_setting_is_reported(self):
+    def test_mirrors_get_changes_and_an_idle_setting_is_reported(self):
+        self.call(PROGRAM, "synth", "--users", 6000, "--items", 6000, "--entries", 30000, "--out", "sparse")
+        data = "data.train=sparse/train.txt"
+        exact_loss, exact = self.measure(3, data)
+        loss, rounded = self.measure(3, data, INT8)
+        self.assertEqual(rounded["layout"], "partitioned")
+        self.assertAlmostEqual(loss / exact_loss, 1, delta=0.005)
+        self.assertLess(rounded["bytes_sent"][-1], 0.4 * exact["bytes_sent"][-1])
         warning = "replication.precision has no effect"
-        for items, is_partitioned in ((200, False), (40, True)):
-            self.call(PROGRAM, "synth", "--users", 2000, "--items", items, "--entries", 12000, "--out", f"tall{items}")
-            data = f"data.train=tall{items}/train.txt"
-            self.assertIn("are partitioned", self.train(2, data))
-            log = self.train(2, data, INT8)
-            self.assertEqual(("are partitioned" in log, log.count(warning)), (is_partitioned, int(is_partitioned)))
+        self.assertEqual(self.train(2, INT8, "replication.collective=grams").count(warning), 1)
         self.assertEqual(self.train(2, INT8, "model.objective=explicit").count(warning), 1)
 
     @long_only
@@ -156,12 +158,12 @@ class PrecisionTest(ElasticJobsTest):
 
 class GpuPrecisionTest(SimulatedJobs):
     @long_only
-    def test_gpus_that_exchange_through_the_host_reach_the_loss_of_exact_rows(self):
+    def test_gpus_reach_the_loss_of_exact_rows(self):
         self.make_data()
         # With more negatives than rows, the softmax loss has no sampling noise.
         for settings in (PRECONDITIONED, ("model.biases=true",), (*SOFTMAX, "solver.negatives=1024")):
             with self.subTest(settings=settings):
-                settings = (*settings, *REPLICATED, "cluster.collectives=channel")
+                settings = (*settings, *REPLICATED)
                 self.assertAlmostEqual(self.train(2, *settings, INT8)[1] / self.train(2, *settings)[1], 1,
                                        delta=0.01)
 
@@ -185,12 +187,6 @@ class GpuPrecisionTest(SimulatedJobs):
                 self.assertEqual(job.returncode, 0, said)
                 self.assertAlmostEqual(self.read("report.json")["final"]["loss"] / expected, 1, delta=0.02)
                 self.assertGreater(self.read("report.json")["replication"]["lag"]["max"], 0)
-
-    def test_nccl_rejects_the_setting(self):
-        self.make_data()
-        finished = self.attempt(2, *REPLICATED, INT8)
-        self.assertNotEqual(finished.returncode, 0)
-        self.assertIn("NCCL exchanges only exact factors", finished.stderr)
 
 
 if __name__ == "__main__":

@@ -6,7 +6,7 @@ import signal
 import unittest
 
 from launching import children_of
-from long_runs import long_only, variants
+from long_runs import long_only, sized, variants
 from mock_gpus import (
     EVENTUAL,
     IMPLICIT,
@@ -133,6 +133,15 @@ class SimulatedGpuTest(SimulatedJobs):
                 self.assertLessEqual(counts["synchronizations"], 4 + decompositions)
                 self.assertEqual(counts["nccl_groups"] > 0, workers > 1)
                 self.assertLessEqual(counts["host_agreements"], counts["nccl_groups"])
+
+    def test_the_fixed_costs_of_an_epoch_do_not_grow_with_the_catalog(self):
+        for items in variants(4000, long=[64000]):
+            with self.subTest(items=items):
+                self.make_data(users=160000, items=items, entries=600000)
+                counts = self.counts_per_epoch(sized(3, long=8), *PRECONDITIONED)
+                self.assertLess(counts["nccl_groups"], 100)
+                self.assertLessEqual(counts["host_agreements"], 2)
+                print(items, counts)
 
     def test_a_job_that_is_accepted_fits(self):
         self.make_data(users=160000, items=4000, entries=300000)

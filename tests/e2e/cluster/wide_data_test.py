@@ -47,7 +47,7 @@ class WideDataTest(ElasticJobsTest):
             with self.subTest(settings):
                 self.train(0, *settings)
                 expected = self.final()
-                self.assertIn("the items are partitioned", self.train(3, *settings))
+                self.assertIn("are partitioned", self.train(3, *settings))
                 self.expect_near(self.final(), expected, tolerance)
                 self.expect_reported_model()
 

@@ -45,7 +45,7 @@ EntryIndex choose_wide_rows(const JobShape& shape, const TrainOptions& options, 
   const double passes = layout.sums_systems ? 1.0 : options.cg_steps + 1.0;
   const auto seconds_with = [&](EntryIndex threshold) {
     layout.wide_above = threshold;
-    const Traffic traffic = predict_traffic(shape, options, layout, layout.ranks);
+    const Traffic traffic = predict_traffic(shape, options, layout, std::max(layout.ranks, 2U));
     // Wide rows are never fetched, so they must not take more room than the worker's own rows.
     if (layout.fetch_rounds > 0 && traffic.wide_rows * layout.ranks > other.rows)
       return std::numeric_limits<double>::max();
@@ -164,7 +164,9 @@ ShardedOptions job_layout(const Config& config, const TrainOptions& options, con
   layout.ranks = founders;
   layout.digest_every = replication.digest_every;
   layout.is_on_gpus = gpu_link > 0.0;
-  layout.is_partitioned = replication.layout != "replicated" && obstacle.empty();
+  // A worker that starts alone would only mirror itself.
+  const bool gains = founders > 1 || !solves_rows;
+  layout.is_partitioned = obstacle.empty() && (replication.layout == "auto" ? gains : replication.layout != "replicated");
   layout.only_concludes = replication.is_asynchronous() && founders > 1 &&
                           !(layout.is_partitioned && level_follows_layout(config, options));
   if (layout.is_partitioned && !layout.only_concludes && !config.compute.deterministic && !wants_systems &&

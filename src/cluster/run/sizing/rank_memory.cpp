@@ -299,7 +299,7 @@ std::string suggest_memory_remedies(const WorkerMemory& job, Rank workers, std::
   if (job.is_elastic && job_fits_in_memory(other, workers, room)) {
     ways.emplace_back("launch with --max-restarts 0 and without --min-ranks (losing a worker then ends the job)");
   }
-  if (!job.layout_for(workers, room).is_partitioned) {
+  if (workers > 1 && !job.layout_for(workers, room).is_partitioned) {
     std::string change = obstacle_to_partitioning(job.config, job.options, workers);
     if (job.config.replication.layout == "replicated") {
       change = R"(remove replication.layout = "replicated")" + (change.empty() ? "" : " and " + change);
