@@ -124,14 +124,14 @@ class ImplicitAuto(ElasticJobsTest):
     def test_partitioned_items_and_the_best_epoch_are_carried_over(self):
         self.use_shape(100, 3000)
         job = self.start_training("data.validation=pairs/test.txt", "solver.stop_after=100000")
-        job.await_line("the items are partitioned", since=0)
+        job.await_line("the factors are partitioned", since=0)
         job.await_line("epoch 20/")
         self.relax_and_stop(job)
 
     def test_softmax_changes_its_layout(self):
         self.use_shape(600, 500, 10000)
         job = self.start_job(2, AUTO, "model.loss=softmax", "solver.epochs=1000000", "replication.layout=partitioned")
-        job.await_line("the users are partitioned")
+        job.await_line("the factors are partitioned")
         job.await_line("epoch 5/")
         self.relax_and_stop(job)
 

@@ -7,7 +7,7 @@ from launching import PROGRAM
 from long_runs import long_only, variants
 
 CONFIG = """
-data = {train = "square"}
+data = {train = "prepared"}
 model = {objective = "implicit", rank = 32}
 solver = {epochs = 4}
 compute = {backend = "cpu", threads = 1}
@@ -18,17 +18,17 @@ UNITS = {"KiB": 2**10, "MiB": 2**20}
 
 
 class MirrorsTest(ElasticJobsTest):
-    def make_data(self, rows, entries, zipf):
+    def make_data(self, users, items, entries, zipf):
         (self.scratch / "run.toml").write_text(CONFIG)
-        self.call(PROGRAM, "synth", "--users", rows, "--items", rows, "--entries", entries, "--rank", 4, "--implicit",
+        self.call(PROGRAM, "synth", "--users", users, "--items", items, "--entries", entries, "--rank", 4, "--implicit",
                   "--zipf", zipf, "--out", "text")
-        self.call(PROGRAM, "prepare", "text/train.txt", "--objective", "implicit", "--out", "square")
+        self.call(PROGRAM, "prepare", "text/train.txt", "--objective", "implicit", "--out", "prepared")
 
     def loss(self):
         return self.read_json("report.json")["final"]["loss"]
 
     def test_every_solver_has_the_loss_of_one_process_and_the_predicted_traffic(self):
-        self.make_data(8000, 60000, 0.8)
+        self.make_data(30000, 6000, 120000, 1.2)
         for settings in variants((), ("solver.kind=subspace", "solver.slice=16"),
                                  long=[("solver.inner=cholesky",), ("model.nonnegative=true",)]):
             with self.subTest(settings=settings):
@@ -45,7 +45,7 @@ class MirrorsTest(ElasticJobsTest):
     @unittest.skipIf("asan" in str(PROGRAM) or "tsan" in str(PROGRAM), "sanitizers take memory of their own")
     @long_only
     def test_a_model_of_which_neither_matrix_fits_trains_and_survives_a_kill(self):
-        self.make_data(350000, 1500000, 0.1)
+        self.make_data(350000, 350000, 1500000, 0.1)
         limit = 170_000_000
         settings = ("model.rank=128", "solver.inner=cg", "solver.cg_steps=1", "solver.epochs=5")
         self.train(0, *settings)

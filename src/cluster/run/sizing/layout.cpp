@@ -63,6 +63,19 @@ EntryIndex choose_wide_rows(const JobShape& shape, const TrainOptions& options, 
   return std::ranges::min(thresholds, {}, seconds_with);
 }
 
+/// Returns whether "auto" partitions the factors, if memory is no concern. A worker that starts alone would only mirror
+/// itself. Only replicas can be relaxed, so a job that chooses its level gives them up only if sums alone send less.
+bool gains_from_partitioning(const Config& config, const TrainOptions& options, const JobShape& shape,
+                             ShardedOptions layout) {
+  if (!options.traits().solves_rows) return true;
+  if (layout.ranks == 1 || !level_follows_layout(config, options)) return layout.ranks > 1;
+  const double to_replicas = predict_traffic(shape, options, layout, layout.ranks).sent_bytes;
+  layout.is_partitioned = true;
+  layout.wide_above = 0;
+  return supports(options.solver, "replication.collective", "grams") &&
+         predict_traffic(shape, options, layout, layout.ranks).sent_bytes < to_replicas;
+}
+
 /// On a CPU, each round costs a message to every worker, which takes more processor time than the cache misses of a
 /// large tile. On a GPU, only large tiles fill the device, and each round is an operation of NCCL.
 std::uint32_t choose_tiles(const Traffic& traffic, const TrainOptions& options, const ShardedOptions& layout,
@@ -164,18 +177,19 @@ ShardedOptions job_layout(const Config& config, const TrainOptions& options, con
   layout.ranks = founders;
   layout.digest_every = replication.digest_every;
   layout.is_on_gpus = gpu_link > 0.0;
-  // A worker that starts alone would only mirror itself.
-  const bool gains = founders > 1 || !solves_rows;
-  layout.is_partitioned = obstacle.empty() && (replication.layout == "auto" ? gains : replication.layout != "replicated");
-  layout.only_concludes = replication.is_asynchronous() && founders > 1 &&
-                          !(layout.is_partitioned && level_follows_layout(config, options));
-  if (layout.is_partitioned && !layout.only_concludes && !config.compute.deterministic && !wants_systems &&
-      solver->can_tile_users() && shape.of(Side::kItems).rows > shape.of(Side::kUsers).rows && founders > 1)
-    layout.home = Side::kItems;
-  if (layout.is_partitioned && solves_rows && thrift > 1) layout.fetch_rounds = 1U << thrift;
-  layout.sends_changes = replication.precision == "int8" && !layout.only_concludes && layout.fetch_rounds == 0;
   layout.sums_systems = wants_systems || solver->kernel() != MemoryShape::Solver::kCg ||
                         wide_row_floats(options, true) <= wide_row_floats(options, false);
+  if (!config.compute.deterministic && !wants_systems && solver->can_tile_users() && founders > 1 &&
+      shape.of(Side::kItems).rows > shape.of(Side::kUsers).rows)
+    layout.home = Side::kItems;
+  layout.is_partitioned = replication.layout != "replicated" && obstacle.empty() &&
+                          (replication.layout == "partitioned" || (thrift > 0 && founders > 1) ||
+                           gains_from_partitioning(config, options, shape, layout));
+  layout.only_concludes = replication.is_asynchronous() && founders > 1 &&
+                          !(layout.is_partitioned && level_follows_layout(config, options));
+  if (!layout.is_partitioned || layout.only_concludes) layout.home = Side::kUsers;
+  if (layout.is_partitioned && solves_rows && thrift > 1) layout.fetch_rounds = 1U << thrift;
+  layout.sends_changes = replication.precision == "int8" && !layout.only_concludes && layout.fetch_rounds == 0;
   const std::string no_sums = obstacle_to_sums(config, options, layout.sums_systems);
   if (wants_systems && !no_sums.empty())
     throw Error(ErrorCode::kUnsupported, no_sums + R"(; use "auto" or "factors")",
