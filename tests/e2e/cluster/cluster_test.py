@@ -204,7 +204,7 @@ class ClusterTest(LaunchingTest):
                     self.assertEqual(finished.returncode, 0, finished.stderr)
                     written = json.loads(report.read_text())
                     apart = written["replication"]
-                    self.assertEqual(apart["schedule"], "summing")
+                    self.assertIn("are solved from", apart["collective"])
                     self.assertLess(abs(written["epochs"][-1]["loss"] / alone - 1), 1e-4)
                     expected = self.files_of_model()
                     again = self.train(ranks, *options, "--set", "compute.threads=2")
@@ -213,10 +213,8 @@ class ClusterTest(LaunchingTest):
                     forced = self.train(ranks, *options, "--set", "replication.collective=factors")
                     self.assertEqual(forced.returncode, 0, forced.stderr)
                     everywhere = json.loads(report.read_text())["replication"]
-                    self.assertEqual(everywhere["schedule"], "alternating")
+                    self.assertEqual(everywhere["collective"], "factors go from their owners to all workers")
                     self.assertLess(10 * max(apart["bytes_sent"]), min(everywhere["bytes_sent"]))
-                    self.assertIn(f"would be {everywhere['least_bytes_per_epoch']}", apart["collective"])
-                    self.assertIn(f"would be {apart['least_bytes_per_epoch']}", everywhere["collective"])
 
     def test_partials_that_cannot_be_had_are_refused_with_the_reason(self):
         self.configure()

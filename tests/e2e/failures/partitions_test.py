@@ -19,9 +19,9 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "support"))
 from two_machines import TwoMachines, obstacle
 
 WHY_NOT = obstacle() or ("" if shutil.which("nft") else "dropping packets needs the program nft (nftables)")
-EXACT = "solver.inner=cholesky"
+EXACT = ("solver.inner=cholesky", "replication.collective=factors")
 # Limits that no test may wait for are ten minutes.
-SETTINGS = (EXACT, f"cluster.network_interface={TwoMachines.INTERFACE}", "emulation.pace=20",
+SETTINGS = (*EXACT, f"cluster.network_interface={TwoMachines.INTERFACE}", "emulation.pace=20",
             "cluster.meet_limit_ms=600000", "cluster.operation_limit_ms=600000", "cluster.store_silence_ms=600000")
 LIST_KEYS = """
 import http.client, sys
@@ -75,7 +75,7 @@ class PartitionsTest(ElasticJobsTest):
 
     def expect_undisturbed_factors(self):
         epochs = self.read_json("out/model.partial/manifest.json")["trained"]["epochs"]
-        self.train(0, EXACT, f"solver.epochs={epochs}", "output.model=alone")
+        self.train(0, *EXACT, f"solver.epochs={epochs}", "output.model=alone")
         self.assertTrue(self.factors("out/model.partial") == self.factors("alone"))
 
     @unittest.skipIf(why_no_etcd(), why_no_etcd())

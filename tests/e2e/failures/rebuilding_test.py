@@ -7,12 +7,12 @@ import unittest
 from elastic_jobs import ElasticJobsTest
 from mock_gpus import EMULATED, mock_environment
 
-EXACT = "solver.inner=cholesky"
+EXACT = ("solver.inner=cholesky", "replication.collective=factors")
 
 
 class RebuildingTest(ElasticJobsTest):
     def survive_kills(self, collectives, options=(), settings=("emulation.pace=20",), **how):
-        job = self.start_launcher(["--nproc-per-node", 3, *options], EXACT, *settings,
+        job = self.start_launcher(["--nproc-per-node", 3, *options], *EXACT, *settings,
                                   f"cluster.collectives={collectives}", "cluster.dead_after_ms=60000", **how)
         job.await_epoch()
         for victim in (1, 0):
@@ -26,7 +26,7 @@ class RebuildingTest(ElasticJobsTest):
         self.assertEqual([(one["change"], one["rank"]) for one in report["membership"]["changes"]],
                          [("lost", 1), ("joined", 1), ("lost", 0), ("joined", 0)])
         epochs = self.read_json("out/model.partial/manifest.json")["trained"]["epochs"]
-        self.start_launcher([], EXACT, *settings, "emulation.pace=0", f"solver.epochs={epochs}", "output.model=alone",
+        self.start_launcher([], *EXACT, *settings, "emulation.pace=0", f"solver.epochs={epochs}", "output.model=alone",
                             **how).await_end(0)
         self.assertTrue(self.factors("out/model.partial") == self.factors("alone"))
 
