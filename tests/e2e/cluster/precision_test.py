@@ -107,7 +107,7 @@ class PrecisionTest(ElasticJobsTest):
         self.assertAlmostEqual(loss / exact_loss, 1, delta=0.005)
         self.assertLess(rounded["bytes_sent"][-1], 0.4 * exact["bytes_sent"][-1])
         warning = "replication.precision has no effect"
-        self.call(PROGRAM, "synth", "--users", 8000, "--items", 40, "--entries", 120000, "--out", "tall")
+        self.call(PROGRAM, "synth", "--users", 40000, "--items", 40, "--entries", 200000, "--out", "tall")
         self.assertEqual(self.train(2, INT8, "data.train=tall/train.txt").count(warning), 1)
         self.assertEqual(self.train(2, INT8, "model.objective=explicit").count(warning), 1)
 
