@@ -71,12 +71,9 @@ GroupOrigin create_run(const GroupSetup& setup) {
   if (setup.job.rank == 0 && !warning.empty()) setup.log.warn(warning);
   Roster first;
   for (Rank rank = 0; rank < founders.size(); ++rank) first.members.push_back({rank, founders[rank].incarnation});
-  // Only rank 0 writes the first view. The others need not wait for it, because they derive the same view from the
-  // rendezvous.
-  if (setup.job.rank == 0) {
-    require_store_success(write_once(store, run_keys::roster(1), encode_roster(first), rendezvous_deadline(setup)),
-                          "creating the run");
-  }
+  // All workers derive the same view, and each tries to write it, because any of the others may be lost by now.
+  require_store_success(write_once(store, run_keys::roster(1), encode_roster(first), rendezvous_deadline(setup)),
+                        "creating the run");
   return {std::move(founders), RunRecords(std::move(first))};
 }
 
