@@ -7,6 +7,7 @@
 #include <chrono>
 #include <csignal>
 #include <cstring>
+#include <set>
 
 #include <fmt/format.h>
 #include <poll.h>
@@ -24,6 +25,7 @@
 #include "process/oom_kill_detector.hpp"
 #include "process/output_sink.hpp"
 #include "process/rank_log.hpp"
+#include "process/suspension_watch.hpp"
 #include "rendezvous/async_run_store.hpp"
 #include "rendezvous/peer_link.hpp"
 #include "supervise/witness.hpp"
@@ -41,6 +43,9 @@ constexpr Tick kTellingPatience{1'000};
 constexpr std::size_t kMostAlwaysFollowed = 8;
 /// From the kernel's kill of a process until it has given all its memory back, and can be reaped.
 constexpr Tick kLongestDying{60'000};
+constexpr Tick kScanEvery{1'000};
+/// If the launcher has not run for so long, it was suspended itself, presumably together with its workers.
+constexpr Tick kOwnSuspension{3'000};
 constexpr int kCleaning_ms = 10'000;
 constexpr int kIncomplete = 1;
 
@@ -233,7 +238,7 @@ class Loop {
                            (supervisor_.is_first_remaining() && witness_.has_suspects(*roster)));
     const auto is_stopped_here = [this](const IncarnationId& life) {
       const auto found = processes_.find(life.first);
-      return found != processes_.end() && recovery_.is_running(life) && is_stopped(found->second.id);
+      return found != processes_.end() && recovery_.is_running(life) && suspensions_.is_suspended(found->second.id);
     };
     for (const auto& [suspect, evidence] : witness_.review_suspicions(*roster, is_stopped_here)) {
       const std::string key = run_keys::witness(suspect.first, suspect.second);
@@ -303,7 +308,7 @@ class Loop {
 
   void wait() {
     Waits waiting = waits();
-    Tick patience{60'000};
+    Tick patience = kScanEvery;
     for (const auto& deadline : {supervisor_.next_deadline(), recovery_.next_deadline(), errors_.deadline()}) {
       if (deadline) patience = std::clamp(*deadline - now(), Tick{0}, patience);
     }
@@ -313,6 +318,7 @@ class Loop {
       if (waiting.descriptors[i].revents != 0) waiting.actions[i]();
     }
     supervisor_.tick(now());
+    watch_suspensions();
     if (now() - kills_aged_at_ >= kLongestDying) {
       memory_kills_.expire_old_kills();
       kills_aged_at_ = now();
@@ -402,7 +408,17 @@ class Loop {
       recovery_.signalled(static_cast<int>(info.ssi_signo), when);
     }
     take_deaths();
-    for (const auto& [rank, process] : processes_) recovery_.set_suspended(rank, is_stopped(process.id), now());
+  }
+
+  void watch_suspensions() {
+    const Tick since_scan = now() - scanned_at_;
+    if (since_scan < kScanEvery) return;
+    scanned_at_ = now();
+    std::set<pid_t> leaders;
+    for (const auto& [rank, process] : processes_) leaders.insert(process.id);
+    suspensions_.scan(leaders);
+    for (const auto& [rank, process] : processes_)
+      recovery_.set_suspended(rank, since_scan < kOwnSuspension && suspensions_.is_suspended(process.id), now());
   }
 
   void take_deaths() {
@@ -522,6 +538,8 @@ class Loop {
   ErrorLines errors_;
   OomKillDetector memory_kills_{control_groups("memory")};
   Tick kills_aged_at_ = now();
+  SuspensionWatch suspensions_;
+  Tick scanned_at_ = now();
   std::map<Rank, Log> logs_;
   std::map<Rank, Process> processes_;
   std::optional<Tick> last_signal_;

@@ -4,14 +4,16 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <charconv>
 #include <csignal>
 #include <cstring>
+#include <filesystem>
+#include <fstream>
+#include <span>
 #include <string_view>
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <poll.h>
 #include <sched.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
@@ -100,8 +102,11 @@ Failure refused_by_system(const char* what) {
   return {FailureKind::kAborted, fmt::format("{}: {}", what, std::strerror(errno))};
 }
 
-/// 0 once the program runs; otherwise why it does not.
+/// Returns 0 once the program runs, and otherwise why it does not. A child that is suspended or slow on its way there
+/// counts as running after a while, so that it cannot block the launcher.
 int exec_error(int report) {
+  constexpr int kPatience_ms = 5'000;
+  if (pollfd answer{report, POLLIN, 0}; ::poll(&answer, 1, kPatience_ms) == 0) return 0;
   int error = 0;
   ssize_t count = 0;
   do {
@@ -113,41 +118,6 @@ int exec_error(int report) {
 bool is_runnable_file(const std::string& path) {
   struct stat status {};
   return ::stat(path.c_str(), &status) == 0 && S_ISREG(status.st_mode) && ::access(path.c_str(), X_OK) == 0;
-}
-
-/// The parent's number in /proc/ID/stat: the second field behind the name, which may hold anything but ends in ')'.
-pid_t parent_of(int processes, const char* id) noexcept {
-  std::array<char, 32> path{};
-  std::array<char, 512> text{};
-  const std::size_t length = std::strlen(id);
-  constexpr std::string_view kStat = "/stat";
-  if (length + kStat.size() >= path.size()) return -1;
-  std::memcpy(path.data(), id, length);
-  std::memcpy(path.data() + length, kStat.data(), kStat.size());
-  const int file = ::openat(processes, path.data(), O_RDONLY | O_CLOEXEC);
-  if (file < 0) return -1;
-  const ssize_t count = ::read(file, text.data(), text.size() - 1);
-  ::close(file);
-  if (count <= 0) return -1;
-  const std::string_view stat(text.data(), static_cast<std::size_t>(count));
-  const std::size_t end_of_name = stat.rfind(") ");
-  constexpr std::size_t kToParent = 4;  // ") S "
-  if (end_of_name == std::string_view::npos || end_of_name + kToParent >= stat.size()) return -1;
-  pid_t parent = -1;
-  std::from_chars(stat.data() + end_of_name + kToParent, stat.data() + stat.size(), parent);
-  return parent;
-}
-
-/// Sends SIGKILL to every child. Where there is no /proc it does nothing.
-void kill_children() noexcept {
-  DIR* const processes = ::opendir("/proc");
-  if (processes == nullptr) return;
-  const pid_t self = ::getpid();
-  while (const dirent* entry = ::readdir(processes)) {
-    const pid_t id = parse_exactly<pid_t>(entry->d_name).value_or(0);
-    if (id > 1 && parent_of(::dirfd(processes), entry->d_name) == self) ::kill(id, SIGKILL);
-  }
-  ::closedir(processes);
 }
 
 /// A copy above the descriptors that a child gives a meaning to.
@@ -224,9 +194,28 @@ void signal_group(pid_t leader, int number) noexcept {
   ::kill(-leader, number);
 }
 
-bool is_stopped(pid_t child) noexcept {
-  siginfo_t info{};
-  return ::waitid(P_PID, static_cast<id_t>(child), &info, WSTOPPED | WNOHANG | WNOWAIT) == 0 && info.si_pid == child;
+std::vector<pid_t> all_processes() {
+  std::vector<pid_t> processes;
+  std::error_code error;
+  for (std::filesystem::directory_iterator entry("/proc", error), end; entry != end; entry.increment(error)) {
+    if (const auto id = parse_exactly<pid_t>(entry->path().filename().string())) processes.push_back(*id);
+  }
+  return processes;
+}
+
+ProcessStatus status_of(pid_t process) {
+  std::ifstream file(fmt::format("/proc/{}/stat", process));
+  std::string text;
+  std::getline(file, text, '\0');
+  // The fields follow the program's name, which may contain anything but ends with a parenthesis. See proc_pid_stat(5).
+  const auto fields = split_at(std::string_view(text).substr(text.rfind(')') + 1), ' ');
+  constexpr std::size_t kFirstTime = 12;
+  constexpr std::size_t kTimes = 4;
+  if (fields.size() < kFirstTime + kTimes) return {};
+  ProcessStatus status{.parent = parse_exactly<pid_t>(fields[2]).value_or(0), .is_stopped = fields[1] == "T"};
+  for (const std::string_view time : std::span(fields).subspan(kFirstTime, kTimes))
+    status.ticks += parse_exactly<std::uint64_t>(time).value_or(0);
+  return status;
 }
 
 std::vector<DeadProcess> collect_dead_children(const std::function<void(pid_t)>& before_reaping) {
@@ -260,7 +249,9 @@ bool kill_descendants(int limit_ms) noexcept {
     } while (reaped > 0);
     if (reaped < 0 && errno == ECHILD) return true;
     if (waited_ms >= limit_ms) return false;
-    kill_children();
+    for (const pid_t process : all_processes()) {
+      if (status_of(process).parent == ::getpid()) ::kill(process, SIGKILL);
+    }
     const timespec pause{0, kPause_ms * 1'000'000L};
     ::sigtimedwait(&child_signal, nullptr, &pause);
   }

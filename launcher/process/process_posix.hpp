@@ -50,8 +50,16 @@ struct StartedProcess {
 /// Signals the group that `leader` leads. Nothing happens where it is gone.
 void signal_group(pid_t leader, int number) noexcept;
 
-/// Whether a signal has stopped that child, and none has continued it.
-[[nodiscard]] bool is_stopped(pid_t child) noexcept;
+/// Returns the ids of the machine's processes, or nothing if there is no /proc.
+[[nodiscard]] std::vector<pid_t> all_processes();
+
+struct ProcessStatus {
+  pid_t parent = 0;
+  bool is_stopped = false;  ///< True if a signal has stopped the process. A debugger does not count.
+  std::uint64_t ticks = 0;  ///< The processor time of the process and of the children that it has reaped.
+};
+/// Returns the default status if the process is gone.
+[[nodiscard]] ProcessStatus status_of(pid_t process);
 
 struct DeadProcess {
   pid_t id = 0;

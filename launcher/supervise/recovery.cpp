@@ -285,8 +285,9 @@ bool JobRecovery::can_judge_without_store(const PendingLoss& one, Tick now) {
 /// Returns true if the exit is not recovered from. It is then passed to the supervisor unchanged, as in a job without
 /// fault tolerance.
 bool JobRecovery::is_fatal(const PendingLoss& one, const LocalWorker& local) const {
+  if (!view_.has_begun()) return true;
   if (local.is_killed || view_.has_left(local.life)) return false;
-  if (supervisor_->is_failing() || !view_.has_begun()) return true;
+  if (supervisor_->is_failing()) return true;
   const bool is_out_of_memory = !one.cause.empty();
   const bool is_own_failure = one.status != ExitStatus{} && !is_restartable_signal_exit(one.status);
   if (view_.has_joined(local.life)) {
@@ -380,16 +381,17 @@ void JobRecovery::kill_non_members(Tick now) {
 
 void JobRecovery::kill_stuck_workers(Tick now) {
   const std::optional<Roster>& roster = view_.roster();
-  if (!roster) return;
   if (!startup_duration_ && view_.has_started_training()) startup_duration_ = now - began_at_;
-  const bool is_open = roster->stage == RunStage::kTraining && !supervisor_->is_store_away();
+  const bool is_open = roster && roster->stage == RunStage::kTraining && !supervisor_->is_store_away();
   open_since_ = is_open ? std::optional(open_since_.value_or(now)) : std::nullopt;
   const auto is_dead = [this](const RosterMember& one) { return view_.is_dead({one.rank, one.incarnation}); };
-  const bool is_unheeded = !supervisor_->is_store_away() && std::ranges::any_of(roster->members, is_dead);
+  const bool is_unheeded = roster && !supervisor_->is_store_away() && std::ranges::any_of(roster->members, is_dead);
   dead_member_since_ = is_unheeded ? std::optional(dead_member_since_.value_or(now)) : std::nullopt;
+  const bool is_unobserved =
+      are_all_frozen(now) || (dead_member_since_ && is_due(*dead_member_since_ + options_.fencing_grace, now));
   for (auto& [rank, local] : locals_) {
     if (local.state != LocalWorker::State::kRunning || local.is_killed) continue;
-    const std::string why = stuck_reason(local, now);
+    const std::string why = stuck_reason(local, is_unobserved, now);
     if (why.empty()) continue;
     supervisor_->notice(fmt::format("rank {} {}; killing it", rank, why));
     local.is_killed = true;
@@ -397,17 +399,27 @@ void JobRecovery::kill_stuck_workers(Tick now) {
   }
 }
 
+/// The workers of other launchers should notice first, but they may be frozen as well.
+bool JobRecovery::are_all_frozen(Tick now) {
+  std::optional<Tick> since;
+  for (const auto& [rank, local] : locals_) {
+    if (local.state != LocalWorker::State::kRunning || (view_.has_begun() && !view_.is_member(local.life))) continue;
+    if (!local.stopped_at) return false;
+    since = std::max(since, local.stopped_at);
+  }
+  const Tick for_others = supervisor_->working_nodes().empty() ? Tick{0} : options_.join_limit;
+  return since && is_due(*since + options_.fencing_grace + for_others, now);
+}
+
 /// A process that keeps running after the run has finished never counts as stuck unless it is suspended, because it can
 /// be a wrapper script with more work to do.
-std::string JobRecovery::stuck_reason(const LocalWorker& local, Tick now) {
+std::string JobRecovery::stuck_reason(const LocalWorker& local, bool is_unobserved, Tick now) {
   const bool has_joined = view_.has_joined(local.life);
   if (local.stopped_at && is_due(*local.stopped_at + options_.suspension_timeout, now)) {
-    if (!has_joined) return "is suspended and has not joined";
+    if (!has_joined && view_.has_begun()) return "is suspended and has not joined";
     if (view_.is_done()) return "is still suspended after the run has finished";
     if (supervisor_->is_failing()) return "is still suspended after the job has failed";
-    if (dead_member_since_ && is_due(*dead_member_since_ + options_.fencing_grace, now)) {
-      return "is suspended, and no other worker is left to continue";
-    }
+    if (is_unobserved) return "is suspended, and no other worker is left to continue";
   }
   if (has_joined || !open_since_ || !startup_duration_) return {};
   // Allow a multiple of the startup time, because a joining worker may have to prepare all the data alone, whereas the

@@ -12,7 +12,7 @@
 // - A late launcher is a "guest" until one of its workers has joined. A guest makes no decisions for others, and its
 //   failure does not affect the job.
 // - Members of the run monitor each other. The launcher monitors a worker that has not joined yet, whose run is over,
-//   or whose peers are all dead.
+//   or whose peers are all dead or suspended.
 // - A signal to a launcher with --join makes its workers leave the run, and stops the job only if the job needs them.
 //   With --leave-on-sigterm, SIGTERM has this effect on any launcher that does not serve the store.
 #pragma once
@@ -96,7 +96,7 @@ class JobRecovery {
   void start_failed(Rank rank, int status, const std::string& message);
   /// Reports that a worker has exited. `cause` is not empty if it was killed for lack of memory.
   void exited(Rank rank, const ExitStatus& status, Tick now, const std::string& cause = {});
-  /// Reports whether a running worker's process is suspended, for example by SIGSTOP. Call this at least whenever that
+  /// Reports whether a running worker's process is suspended, for example by SIGSTOP. Call this soon after that
   /// changes.
   void set_suspended(Rank rank, bool is_stopped, Tick now);
   void node_lost(std::uint32_t node, const std::string& evidence, Tick now);
@@ -172,7 +172,9 @@ class JobRecovery {
   void kill_stuck_workers(Tick now);
   /// Returns why a worker should be killed as stuck. The result is empty if it is not stuck, or if the other members
   /// monitor it.
-  [[nodiscard]] std::string stuck_reason(const LocalWorker& local, Tick now);
+  [[nodiscard]] std::string stuck_reason(const LocalWorker& local, bool is_unobserved, Tick now);
+  /// Returns true if all workers here that could notice a frozen worker have been suspended for too long.
+  [[nodiscard]] bool are_all_frozen(Tick now);
   void fail_without_members(Tick now);
   void propagate_final_status(Tick now);
   void declare_dead(const IncarnationId& life, const std::string& evidence);

@@ -85,7 +85,7 @@ TEST(JobRecovery, AStatusOfItsOwnEndsTheJobAlsoOfAnExpelledOrAdoptedRank) {
 }
 
 TEST(JobRecovery, ALifeThatStaysStoppedOrHangsBeforeItJoinsIsReplaced) {
-  TrainingJob job(pairs(1, 9));
+  TrainingJob job({.nodes = 1, .ranks_per_node = 3, .max_restarts = 9, .max_ranks = 3});
   job.admits = false;
   job.lose(1);
   JobRecovery& recovery = job.launchers[0].recovery;
@@ -140,6 +140,32 @@ TEST(JobRecovery, AStoppedMemberIsNotWaitedForWhenTheOthersAreDead) {
   job.run_for(RecoveryOptions{}.fencing_grace);
   EXPECT_NE(job.failure, "");
   EXPECT_TRUE(job.launchers[0].finish && job.launchers[1].finish);
+}
+
+TEST(JobRecovery, AJobEndsIfAllItsWorkersStaySuspended) {
+  const RecoveryOptions limits;
+  for (const bool has_met : {false, true}) {
+    for (const std::uint32_t nodes : {1U, 2U}) {
+      SimulatedJob job(pairs(nodes, 9), 1, 100, false, has_met);
+      job.stands_still = true;
+      for (Rank rank = 0; rank < 2 * nodes; ++rank) job.launchers[rank / 2].recovery.set_suspended(rank, true, job.now);
+      job.run_for(limits.fencing_grace - kWhile + (nodes > 1 ? limits.join_limit : Tick{0}));
+      EXPECT_EQ(job.failure, "");
+      job.run_for(2 * kWhile);
+      for (const SimulatedLauncher& one : job.launchers) EXPECT_EQ(one.finish.value_or(Finish{}).status, 137);
+    }
+  }
+}
+
+TEST(JobRecovery, BeforeTheRendezvousWorkersAreWaitedForWhileOneOfThemRuns) {
+  SimulatedJob job(pairs(1, 9), 1, 100, false, false);
+  job.stands_still = true;
+  job.launchers[0].recovery.set_suspended(0, true, job.now);
+  job.run_for(2 * RecoveryOptions{}.join_limit);
+  EXPECT_EQ(job.launchers[0].processes.size(), 2U);
+  job.end_process(1, {});
+  job.run_for(kWhile);
+  EXPECT_THAT(job.failure, HasSubstr("rank 0 (process 1) ended with signal 9"));
 }
 
 TEST(JobRecovery, ASecondSignalEndsAJoinerAlone) {

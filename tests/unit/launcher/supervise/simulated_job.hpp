@@ -49,12 +49,13 @@ class SimulatedJob {
     Tick time{0};
   };
 
-  /// Its ranks have met, and not yet joined. No launcher serves the store.
-  explicit SimulatedJob(const JobPolicy& policy, std::uint64_t seed = 1, std::uint32_t slots = 100, bool drains = false)
+  /// Its workers have completed the rendezvous, unless `has_met` is false. No launcher serves the store.
+  explicit SimulatedJob(const JobPolicy& policy, std::uint64_t seed = 1, std::uint32_t slots = 100, bool drains = false,
+                        bool has_met = true)
       : policy_(policy), random_(seed), slots_(slots), drains_(drains) {
     for (std::uint32_t node = 0; node < policy.nodes; ++node) add_launcher(0);
     for (Rank rank = 0; rank < policy.world_size(); ++rank) roster.members.push_back({.rank = rank, .incarnation = 1});
-    write(run_keys::roster(1), encode_roster(roster));
+    if (has_met) write(run_keys::roster(1), encode_roster(roster));
     while (starts.size() < policy.world_size()) run_for(Tick{1});
   }
 
