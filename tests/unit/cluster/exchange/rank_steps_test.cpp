@@ -1,6 +1,7 @@
-// An error in one worker's step reaches all workers, which are threads of this process.
+// Steps that all workers take together. The workers are threads of this process.
 #include "cluster/exchange/rank_steps.hpp"
 
+#include <numeric>
 #include <thread>
 
 #include <gmock/gmock.h>
@@ -29,6 +30,27 @@ TEST(RankSteps, AllWorkersLearnTheReasonOfAnError) {
   }
   threads.clear();
   EXPECT_THAT(reasons, testing::Each(ErrorReason::kSuperseded));
+}
+
+TEST(RankSteps, TheRootSendsALongBroadcastOnlyOnce) {
+  std::vector<std::uint32_t> whole(1'000'003);
+  std::iota(whole.begin(), whole.end(), 0U);
+  for (const Rank workers : {2U, 5U}) {
+    InprocGroup group = make_inproc_group(workers, {});
+    const Rank root = workers / 2;
+    std::vector<std::jthread> threads(workers);
+    for (Rank rank = 0; rank < workers; ++rank) {
+      threads[rank] = std::jthread([&, rank] {
+        std::vector<std::uint32_t> own = rank == root ? whole : std::vector<std::uint32_t>(whole.size());
+        RankSteps(*group.ranks[rank], kFirstMembership, Purpose::kSnapshots)
+            .broadcast(root, std::as_writable_bytes(std::span(own)));
+        EXPECT_TRUE(own == whole);
+      });
+    }
+    threads.clear();
+    EXPECT_EQ(group.ranks[root]->counters().bytes_sent, std::span(whole).size_bytes());
+    EXPECT_EQ(group.ranks[root]->counters().bytes_received, 0U);
+  }
 }
 
 }  // namespace
