@@ -69,11 +69,21 @@ class Channel {
   [[nodiscard]] virtual ChannelCounters counters() const noexcept = 0;
 };
 
+/// The next bytes of a message that is still arriving. They have not been checked yet.
+struct MessagePart {
+  std::uint16_t type = 0;
+  std::size_t payload_bytes = 0;  ///< The size of the whole payload.
+  std::span<const std::byte> bytes;
+};
+
 /// What a channel tells its user.
 struct ChannelEvents {
   std::function<void(Channel&, Message)> on_message;
   std::function<void(Channel&, const Failure&)> on_closed;  ///< the last call; kAborted: closed from this side
   std::function<void(Channel&)> on_room = nullptr;          ///< after a refused send: half of the queue is free again
+  /// Lets the user copy a payload straight to its destination. If it returns true, the bytes are left out of the
+  /// message that `on_message` gets once the whole payload has been checked.
+  std::function<bool(const MessagePart&)> take_part = nullptr;
 };
 
 class Listener {

@@ -42,15 +42,15 @@ Result<void> FrameParser::begin_payload() {
   if (magic != kMagic) return corrupt("data that is not a frame of this protocol version");
   if (flags != kNoFlags) return corrupt("a frame with unknown flags");
   if (length > most_) return corrupt(fmt::format("an oversized frame of {} bytes", length));
-  message_.payload.reserve(std::min<std::size_t>(length, std::size_t{1} << 20));
-  missing_ = length;
+  missing_ = length_ = length;
   in_payload_ = true;
   checksum_.restart();
   checksum_.update(std::span(header_).first(kChecked));
   return {};
 }
 
-Result<void> FrameParser::feed(std::span<const std::byte> bytes, const std::function<void(Message)>& on_message) {
+Result<void> FrameParser::feed(std::span<const std::byte> bytes, const std::function<void(Message)>& on_message,
+                               const std::function<bool(const MessagePart&)>& take_part) {
   while (!bytes.empty() || (in_payload_ && missing_ == 0)) {
     if (!in_payload_) {
       const std::size_t taken = std::min(bytes.size(), kFrameHeaderBytes - header_.size());
@@ -61,7 +61,10 @@ Result<void> FrameParser::feed(std::span<const std::byte> bytes, const std::func
     }
     const auto piece = bytes.first(std::min(bytes.size(), missing_));
     checksum_.update(piece);
-    message_.payload.insert(message_.payload.end(), piece.begin(), piece.end());
+    if (!piece.empty() && !(take_part && take_part({message_.type, length_, piece}))) {
+      message_.payload.reserve(std::min(length_, std::size_t{1} << 20U));
+      append_array(message_.payload, piece);
+    }
     bytes = bytes.subspan(piece.size());
     missing_ -= piece.size();
     if (missing_ > 0) return {};

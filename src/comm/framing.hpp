@@ -33,8 +33,9 @@ class FrameParser {
   explicit FrameParser(std::size_t most = kMaxPayload) : most_(most) {}
   /// Calls `on_message` for each message that is complete with these bytes, in order. kCorrupt for bytes that no
   /// sender wrote, saying what is wrong with them: nothing more can be read from the stream then. No memory is
-  /// taken for a payload before its header has been checked.
-  [[nodiscard]] Result<void> feed(std::span<const std::byte> bytes, const std::function<void(Message)>& on_message);
+  /// taken for a payload before its header has been checked. `take_part` is as in `ChannelEvents`.
+  [[nodiscard]] Result<void> feed(std::span<const std::byte> bytes, const std::function<void(Message)>& on_message,
+                                  const std::function<bool(const MessagePart&)>& take_part = nullptr);
 
  private:
   std::size_t most_;
@@ -44,6 +45,7 @@ class FrameParser {
   std::vector<std::byte> header_;
   Message message_;
   ChecksumStream checksum_;  ///< of what has come: while it is still in the cache
+  std::size_t length_ = 0;   ///< of the payload
   std::size_t missing_ = 0;  ///< of the payload
   bool in_payload_ = false;
 };

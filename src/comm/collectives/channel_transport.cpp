@@ -1,4 +1,4 @@
-// See channel_transport.hpp. The channels send straight from the caller's memory.
+// See channel_transport.hpp. The channels send from the caller's memory, and copy from their read buffers into it.
 #include "comm/collectives/channel_transport.hpp"
 
 #include <algorithm>
@@ -6,6 +6,8 @@
 #include <condition_variable>
 #include <map>
 #include <mutex>
+#include <optional>
+#include <span>
 #include <stop_token>
 #include <string>
 #include <utility>
@@ -54,7 +56,10 @@ class MeshTransport final : public Transport {
       changed_.notify_all();
     };
     of_mesh.on_message = [this](Rank rank, ConnectionNumber connection, const Message& message) {
-      if (peers_.at(rank).connection == connection) deliver(rank, message);
+      if (peers_.at(rank).connection == connection) end_message(rank, message);
+    };
+    of_mesh.on_part = [this](Rank rank, ConnectionNumber connection, const MessagePart& part) {
+      if (peers_.at(rank).connection == connection) take_part(rank, part);
     };
     of_mesh.on_disconnected = [this](Rank rank, ConnectionNumber connection, const Failure& failure) {
       if (peers_.at(rank).connection == connection)
@@ -89,6 +94,8 @@ class MeshTransport final : public Transport {
   struct Peer {
     ConnectionNumber connection = 0;  ///< Written once, by the network's thread.
     std::size_t unsent = 0;           ///< The number of messages whose bytes the channel still holds.
+    /// What remains to be filled of the place of the arriving message. It is nullopt if that message has no place.
+    std::optional<std::span<std::byte>> unfilled;
   };
   struct Unreached {
     std::string address;
@@ -96,7 +103,8 @@ class MeshTransport final : public Transport {
     Deadline given_up;
   };
 
-  void deliver(Rank rank, const Message& message);
+  void take_part(Rank rank, const MessagePart& part);
+  void end_message(Rank rank, const Message& message);
   // These require the mutex.
   [[nodiscard]] std::vector<Rank> absent() const;
   [[nodiscard]] Failure missing() const;
@@ -113,13 +121,21 @@ class MeshTransport final : public Transport {
   std::unique_ptr<Mesh> mesh_;
 };
 
-void MeshTransport::deliver(Rank rank, const Message& message) {
-  const Rank peer = place_of(formation_.members, rank);
-  const auto kind = static_cast<MessageKind>(message.type);
-  const std::span<std::byte> place = events_->place_for(peer, kind, message.payload.size());
-  if (place.empty()) return;
-  std::ranges::copy(message.payload, place.begin());
-  events_->on_received(peer, kind);
+void MeshTransport::take_part(Rank rank, const MessagePart& part) {
+  std::optional<std::span<std::byte>>& unfilled = peers_[rank].unfilled;
+  if (!unfilled) {
+    const std::span<std::byte> place =
+        events_->place_for(place_of(formation_.members, rank), static_cast<MessageKind>(part.type), part.payload_bytes);
+    if (place.empty()) return;
+    unfilled = place;
+  }
+  std::ranges::copy(part.bytes, unfilled->begin());
+  unfilled = unfilled->subspan(part.bytes.size());
+}
+
+void MeshTransport::end_message(Rank rank, const Message& message) {
+  if (std::exchange(peers_[rank].unfilled, std::nullopt))
+    events_->on_received(place_of(formation_.members, rank), static_cast<MessageKind>(message.type));
 }
 
 void MeshTransport::send(std::vector<TransportMessage> messages) {

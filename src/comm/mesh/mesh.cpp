@@ -184,11 +184,16 @@ class MeshState : public std::enable_shared_from_this<MeshState> {
     events.on_room = [weak, link](Channel&) {
       if (const auto self = weak.lock()) self->tell_room(link);
     };
+    events.take_part = [weak, link](const MessagePart& part) {
+      const auto self = weak.lock();
+      return self && self->take_part(*link, part);
+    };
     return events;
   }
 
   [[nodiscard]] ChannelEvents accept(std::shared_ptr<Channel> channel);
   void receive(const LinkOwner& link, Message message);
+  [[nodiscard]] bool take_part(const MeshLink& link, const MessagePart& part);
   void greet(const LinkOwner& link, const Message& message);
   /// Why a greeting is refused; with the mutex held.
   [[nodiscard]] std::optional<Failure> objection(const MeshLink& link, const Message& message) const;
@@ -264,6 +269,16 @@ void MeshState::receive(const LinkOwner& link, Message message) {
   if (phase == Phase::kGreeting) return greet(link, message);
   if (message.type == kMeshMessage) return reject(link->peer, link->number, "a duplicate handshake");
   if (events_.on_message) events_.on_message(link->peer, link->number, std::move(message));
+}
+
+bool MeshState::take_part(const MeshLink& link, const MessagePart& part) {
+  if (!events_.on_part || part.type == kMeshMessage) return false;
+  const CallbackGate::Pass pass(gate_);
+  std::unique_lock lock(mutex_);
+  const bool is_wanted = pass && link.phase == Phase::kOpen && !is_dropped(link);
+  lock.unlock();
+  if (is_wanted) events_.on_part(link.peer, link.number, part);
+  return true;
 }
 
 std::optional<Failure> MeshState::objection(const MeshLink& link, const Message& message) const {

@@ -44,6 +44,8 @@ struct MeshEvents {
   std::function<void(const Failure& failure)> on_refused;
   /// Of these, an attempt to connect with a lower rank, and where it was tried. It is made again.
   std::function<void(Rank peer, const std::string& address, const Failure& failure)> on_not_reached = nullptr;
+  /// If this is set, it gets the payloads as they arrive, and `on_message` gets the checked messages without them.
+  std::function<void(Rank peer, ConnectionNumber connection, const MessagePart& part)> on_part = nullptr;
 };
 
 struct MeshOptions {

@@ -111,7 +111,7 @@ void Connection::read() {
       const std::scoped_lock lock(self->mutex_);
       self->counters_.bytes_received += bytes;
     }
-    const auto parsed = self->parser_.feed(std::span(self->read_buffer_).first(bytes), [&](Message message) {
+    const auto on_message = [&](Message message) {
       const auto channel = self->channel_.lock();
       if (!channel || self->has_ended_) return;
       {
@@ -119,7 +119,9 @@ void Connection::read() {
         ++self->counters_.messages_received;
       }
       if (self->events_.on_message) self->events_.on_message(*channel, std::move(message));
-    });
+    };
+    const auto parsed =
+        self->parser_.feed(std::span(self->read_buffer_).first(bytes), on_message, self->events_.take_part);
     if (!parsed) {
       self->end({FailureKind::kCorrupt, fmt::format("{} at {} sent {} and was disconnected", to_string(self->peer_),
                                                     self->address_, parsed.failure().message)});

@@ -51,6 +51,26 @@ TEST(Framing, PiecesOfAnySizeGiveTheSameMessages) {
   }
 }
 
+TEST(Framing, APayloadThatIsTakenInPartsIsStillChecked) {
+  auto stream = stream_of({1000, 7});
+  const std::vector<Message> whole = parse(stream, stream.size());
+  for (const bool is_damaged : {false, true}) {
+    if (is_damaged) stream[500] ^= std::byte{1};
+    FrameParser parser;
+    std::vector<std::byte> taken;
+    std::vector<std::size_t> kept;
+    const auto take_long = [&](const MessagePart& part) {
+      if (part.payload_bytes == 1000) taken.insert(taken.end(), part.bytes.begin(), part.bytes.end());
+      return part.payload_bytes == 1000;
+    };
+    const auto keep = [&](const Message& message) { kept.push_back(message.payload.size()); };
+    ASSERT_TRUE(parser.feed(std::span(stream).first(300), keep, take_long));
+    EXPECT_EQ(parser.feed(std::span(stream).subspan(300), keep, take_long).ok(), !is_damaged);
+    EXPECT_EQ(taken == whole[0].payload, !is_damaged);
+    EXPECT_EQ(kept, (is_damaged ? std::vector<std::size_t>{} : std::vector<std::size_t>{0, 7}));
+  }
+}
+
 TEST(Framing, AnyChangedByteIsNoticed) {
   const auto stream = stream_of({40});
   for (std::size_t at = 0; at < stream.size(); ++at) {
