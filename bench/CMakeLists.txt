@@ -21,6 +21,12 @@ target_include_directories(bench_comm PRIVATE comm ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(bench_comm PRIVATE concerto_flags concerto_comm_gloo concerto_comm concerto_base benchmark::benchmark
   fmt::fmt)
 
+# The processor time of a round of data over each transport.
+add_executable(bench_exchange comm/exchange_cost.cpp)
+target_include_directories(bench_exchange PRIVATE ${PROJECT_SOURCE_DIR}/tests)
+target_link_libraries(bench_exchange PRIVATE concerto_flags concerto_comm_gloo concerto_comm_tls concerto_comm concerto_base
+  fmt::fmt)
+
 # Replicators without a network.
 add_executable(bench_replicator replication/replicator_bench.cpp)
 target_include_directories(bench_replicator PRIVATE ${PROJECT_SOURCE_DIR}/tests)
