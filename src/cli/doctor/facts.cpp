@@ -7,7 +7,7 @@
 
 namespace concerto {
 
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(RankPlace, host, network, address, why, device, store_at)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(RankPlace, host, network, address, why, device, no_device, store_at)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(DataPart, key, digest, words)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ModelSize, rank, column_bytes, other_bytes)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ModelDisk, folder, is_known, free_bytes, may_compress, has_old_model, has_versions)

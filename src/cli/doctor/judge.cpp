@@ -338,8 +338,9 @@ class Judge {
     const std::string version = facts.nccl.empty() ? "not found" : facts.nccl;
     const std::string& collectives = expected_.config.cluster.collectives;
     const bool is_there = facts.nccl_obstacle.empty();
-    if (collectives == "nccl" && !is_there) {
-      found_.problem("nccl", facts.rank, fmt::format("{}; {}", version, facts.nccl_obstacle),
+    const std::string& obstacle = is_there ? facts.place.no_device : facts.nccl_obstacle;
+    if (collectives == "nccl" && !obstacle.empty()) {
+      found_.problem("nccl", facts.rank, fmt::format("{}; {}", version, obstacle),
                      "set cluster.collectives = \"auto\", or provide NCCL and one GPU per worker");
     } else if (is_there) {
       found_.ok("nccl", facts.rank, version);

@@ -217,6 +217,9 @@ TEST(Doctor, NcclMattersWhereItIsAskedFor) {
                                   "cluster.collectives = \"auto\"")));
   facts.nccl_obstacle = "";
   EXPECT_THAT(trouble(expected, {facts}), IsEmpty());
+  facts.place.no_device = "the worker does not use a GPU";
+  EXPECT_THAT(trouble(expected, {facts}),
+              ElementsAre(finding(Level::kProblem, "nccl", {0}, "does not use a GPU", "auto")));
 }
 
 TEST(Doctor, MemoryOfARankAndOfItsMachine) {
