@@ -71,7 +71,8 @@ TEST(Fabric, NcclByItsNameNeedsADeviceForEachRank) {
     FAIL() << "it was taken";
   } catch (const Error& error) {
     EXPECT_EQ(error.code(), ErrorCode::kUnsupported);
-    EXPECT_EQ(std::string(error.what()), "cluster.collectives = \"nccl\": rank 1 on node: no NCCL");
+    EXPECT_EQ(std::string(error.what()),
+              R"(cluster.collectives = "nccl": rank 1 on node: no NCCL; set it to "auto" to train without NCCL)");
   }
 }
 
