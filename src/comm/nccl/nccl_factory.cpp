@@ -102,8 +102,7 @@ class TestTransfer {
     };
     const OperationHandle enqueued =
         device_collectives(nccl)->exchange_in_place({0, Purpose::kLinkProbe}, pieces, {event_.get(), event_.get()});
-    await([&] { return enqueued->state() == OperationState::kDone; });
-    device.follow(stream_.get(), event_.get());
+    await([&] { return enqueued->state() == OperationState::kDone && device.is_reached(event_.get()); });
     device.copy(stream_.get(), on_host_.get(), on_device_.get(), size);
     add_device_count(DeviceCount::kBytesToHost, size);
     device.record(event_.get(), stream_.get());
