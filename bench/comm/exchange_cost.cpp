@@ -9,6 +9,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <ctime>
+#include <exception>
 #include <memory>
 #include <numeric>
 #include <span>
@@ -118,7 +119,7 @@ int run(const std::string& transport, Rank workers) {
 }  // namespace
 }  // namespace concerto::bench
 
-int main(int count, char** given) {
+int main(int count, char** given) try {
   const std::vector<std::string> words(given, given + count);
   const long workers = count == 3 ? std::strtol(words[2].c_str(), nullptr, 10) : 0;
   if (workers < 2 || (words[1] != "gloo" && words[1] != "plain" && words[1] != "tls")) {
@@ -126,4 +127,7 @@ int main(int count, char** given) {
     return 2;
   }
   return concerto::bench::run(words[1], static_cast<concerto::Rank>(workers));
+} catch (const std::exception& error) {
+  (void)std::fputs(error.what(), stderr);
+  return 1;
 }

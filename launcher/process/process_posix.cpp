@@ -105,8 +105,8 @@ Failure refused_by_system(const char* what) {
 /// Returns 0 once the program runs, and otherwise why it does not. A child that is suspended or slow on its way there
 /// counts as running after a while, so that it cannot block the launcher.
 int exec_error(int report) {
-  constexpr int kPatience_ms = 5'000;
-  if (pollfd answer{report, POLLIN, 0}; ::poll(&answer, 1, kPatience_ms) == 0) return 0;
+  constexpr int kPatienceMs = 5'000;
+  if (pollfd answer{report, POLLIN, 0}; ::poll(&answer, 1, kPatienceMs) == 0) return 0;
   int error = 0;
   ssize_t count = 0;
   do {

@@ -2,6 +2,7 @@
 #include "comm/framing.hpp"
 
 #include <algorithm>
+#include <utility>
 
 #include <fmt/format.h>
 
@@ -37,7 +38,6 @@ Result<void> FrameParser::begin_payload() {
   std::uint32_t magic = 0;
   std::uint16_t flags = 0;
   std::uint32_t length = 0;
-  message_ = {};
   LittleEndianReader(header_).read(magic, message_.type, flags, message_.epoch, length);
   if (magic != kMagic) return corrupt("data that is not a frame of this protocol version");
   if (flags != kNoFlags) return corrupt("a frame with unknown flags");
@@ -73,7 +73,7 @@ Result<void> FrameParser::feed(std::span<const std::byte> bytes, const std::func
     }
     in_payload_ = false;
     header_.clear();
-    on_message(std::move(message_));
+    on_message(std::exchange(message_, {}));
   }
   return {};
 }

@@ -79,8 +79,8 @@ TEST_F(Nccl, AnnouncedRoundsTakeOneGroupEachAndOneExchangeBetweenTheHostsTogethe
     for (Rank peer = 0; peer < kWorkers; ++peer) digests.insert(digests.end(), {10 * rank + peer, 10 * peer + rank});
     (void)device_collectives(own)->agree_on_rounds(tag(0), kRounds, digests);
     std::deque<GpuRound> rounds;
-    std::vector<OperationHandle> operations;
-    for (std::uint32_t k = 0; k < kRounds; ++k) operations.push_back(rounds.emplace_back(own, 1 + k).start(k));
+    std::vector<OperationHandle> operations(kRounds);
+    for (std::uint32_t k = 0; k < kRounds; ++k) operations[k] = rounds.emplace_back(own, 1 + k).start(k);
     for (std::uint32_t k = 0; k < kRounds; ++k) EXPECT_TRUE(rounds[k].finish(operations[k]));
     EXPECT_EQ(own.counters().messages_sent, kWorkers - 1);
     EXPECT_EQ(own.counters().bytes_sent, (kWorkers - 1) * kRounds * (kRounds + 1) / 2);
