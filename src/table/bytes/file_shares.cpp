@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <functional>
+#include <map>
 #include <string>
 #include <string_view>
 
@@ -27,15 +28,33 @@ void scan_bytes(const std::filesystem::path& file, ByteRange range,
 
 }  // namespace
 
-std::vector<ByteRange> share_byte_ranges(std::span<const PartFile> files, Share share) {
-  std::uint64_t total = 0;
-  for (const PartFile& file : files) total += file.size;
+// Shares must follow the order of the files, because the order of a user's lines matters. Each worker in turn takes as
+// much as a limit allows, and the limit grows until nothing is left over.
+std::vector<ByteRange> share_byte_ranges(std::span<const PartFile> files, Share share,
+                                         const std::function<FileCuts(const PartFile&)>& find_cuts) {
+  std::vector<std::uint64_t> starts{0};
+  for (const PartFile& file : files) starts.push_back(starts.back() + file.size);
+  const std::uint64_t total = starts.back();
+  std::map<std::size_t, FileCuts> known;
+  const auto last_cut_up_to = [&](std::uint64_t offset) {
+    if (offset >= total || !find_cuts) return std::min(offset, total);
+    const auto file = static_cast<std::size_t>(std::ranges::upper_bound(starts, offset) - starts.begin()) - 1;
+    if (!known.contains(file)) known[file] = find_cuts(files[file]);
+    const FileCuts& cuts = known[file];
+    if (!cuts) return offset;
+    const auto after = std::ranges::upper_bound(*cuts, offset - starts[file]);
+    return starts[file] + (after == cuts->begin() ? 0 : *std::prev(after));
+  };
+  std::vector<std::uint64_t> borders(share.count + 1);
+  for (std::uint64_t limit = total / share.count + 1; borders.back() < total; limit += limit / 32 + 1) {
+    for (std::size_t k = 0; k < share.count; ++k) borders[k + 1] = last_cut_up_to(borders[k] + limit);
+  }
   std::vector<ByteRange> ranges;
-  std::uint64_t first = 0;
-  for (const PartFile& file : files) {
-    const auto within = [&](std::uint64_t offset) { return std::clamp(offset, first, first + file.size) - first; };
-    ranges.push_back({within(share.begin(total)), within(share.end(total))});
-    first += file.size;
+  for (std::size_t file = 0; file < files.size(); ++file) {
+    const auto within = [&](std::uint64_t offset) {
+      return std::clamp(offset, starts[file], starts[file + 1]) - starts[file];
+    };
+    ranges.push_back({within(borders[share.index]), within(borders[share.index + 1])});
   }
   return ranges;
 }

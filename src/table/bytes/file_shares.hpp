@@ -3,6 +3,8 @@
 
 #include <cstdint>
 #include <filesystem>
+#include <functional>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -12,9 +14,14 @@
 
 namespace concerto::data {
 
+/// The ascending offsets within a file at which a share may begin, or nothing if it may begin anywhere.
+using FileCuts = std::optional<std::vector<std::uint64_t>>;
+
 /// Treats the files as one concatenated byte sequence that is divided among the workers. Returns the range of each file
-/// that belongs to one worker's `share`.
-[[nodiscard]] std::vector<ByteRange> share_byte_ranges(std::span<const PartFile> files, Share share);
+/// that belongs to one worker's `share`. The largest share is within about 3 % of the smallest that the cuts allow.
+/// `find_cuts` is called only for files in which a share might begin. Without it, files are cut anywhere.
+[[nodiscard]] std::vector<ByteRange> share_byte_ranges(std::span<const PartFile> files, Share share,
+                                                       const std::function<FileCuts(const PartFile&)>& find_cuts = {});
 
 /// Returns the offset just after the first newline at or after `offset`, or the file size if there is none.
 [[nodiscard]] std::uint64_t next_line_start(const PartFile& file, std::uint64_t offset);

@@ -174,12 +174,13 @@ void TextInput::set_share(Share share, std::uint64_t uncut_bytes) {
   pieces_.clear();
   // Skip leading empty files, so that the first worker's share of the text contains the table's header.
   const auto parts = std::span(files_).subspan(first_file_);
-  const std::vector<ByteRange> ranges = share_byte_ranges(parts, share);
+  const std::vector<ByteRange> ranges = share_byte_ranges(parts, share, [&](const PartFile& part) {
+    return uncut_bytes < part.size && can_be_split(part) ? FileCuts() : FileCuts(std::in_place);
+  });
   for (std::size_t k = 0; k < parts.size(); ++k) {
     const PartFile& part = parts[k];
     const auto cut_at = [&](std::uint64_t offset) {
       if (offset == 0 || offset == part.size) return offset;
-      if (uncut_bytes >= part.size || !can_be_split(part)) return part.size;
       return next_line_start(part, std::max(offset, uncut_bytes + kByteOrderMark.size()));
     };
     const ByteRange range{cut_at(ranges[k].begin), cut_at(ranges[k].end)};

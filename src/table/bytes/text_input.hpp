@@ -53,8 +53,7 @@ class TextInput {
   [[nodiscard]] std::unique_ptr<ByteSource> open(bool looks_ahead = false);
 
   /// Restricts `open` to one worker's share of the text. Files that need no conversion are split at line boundaries,
-  /// but not within their first `uncut_bytes`. Any other file belongs to the share in which it begins. Call `sample`
-  /// first.
+  /// but not within their first `uncut_bytes`. Any other file belongs to one share. Call `sample` first.
   void set_share(Share share, std::uint64_t uncut_bytes);
 
   /// Returns the first file that contains text. Valid after `sample`.

@@ -70,6 +70,18 @@ Cells with_stored_type(const Cells& cells, const TableColumn& column) {
                                   stored.starts_with("uint") || stored == "double" || stored == "float");
 }
 
+/// Returns the offset at which each row group of a file begins, estimated as if all rows had the same size.
+std::vector<std::uint64_t> row_group_offsets(const storage::ParquetReader& file, std::uint64_t file_bytes) {
+  const auto all_rows = static_cast<double>(std::max<std::uint64_t>(file.rows(), 1));
+  std::vector<std::uint64_t> offsets;
+  std::uint64_t row = 0;
+  for (const std::uint64_t rows : file.rows_of_groups()) {
+    const double fraction = static_cast<double>(std::exchange(row, row + rows)) / all_rows;
+    offsets.push_back(static_cast<std::uint64_t>(std::min(fraction, 1.0) * static_cast<double>(file_bytes - 1)));
+  }
+  return offsets;
+}
+
 /// Divides a file into sections of whole row groups. Each column of a section is decoded in row order, by one thread at
 /// a time. A thread that would have to wait for a column decodes a batch of another column or section instead.
 class ParquetPart : public std::enable_shared_from_this<ParquetPart> {
@@ -77,8 +89,7 @@ class ParquetPart : public std::enable_shared_from_this<ParquetPart> {
   /// Opens `file` and finds the columns of `pass` by name. Throws Error{kBadInput} if the file has rows but lacks a
   /// required column.
   ///
-  /// Reads only the row groups that begin in the byte range `range`. Their positions are estimated as if all rows had
-  /// the same size. Each section (a run of row groups) that is decoded in advance can buffer about a million rows.
+  /// Reads only the row groups that begin in the byte range `range`, according to `row_group_offsets`. Each section (a run of row groups) that is decoded in advance can buffer about a million rows.
   ParquetPart(const std::vector<TableColumn>& columns, const PartFile& file, const TablePass& pass,
               storage::ParquetTypes types, ByteRange range);
 
@@ -165,10 +176,9 @@ void ParquetPart::split_into_sections(ByteRange range, std::uint64_t file_bytes)
   constexpr std::size_t kFewestBatches = 4;
   std::uint64_t row = 0;
   int group = 0;
+  const std::vector<std::uint64_t> offsets = row_group_offsets(*reader_, file_bytes);
   for (const std::uint64_t rows : reader_->rows_of_groups()) {
-    const double fraction =
-        static_cast<double>(rows_before_ + row) / static_cast<double>(std::max(all_rows_, std::uint64_t{1}));
-    const auto offset = static_cast<std::uint64_t>(std::min(fraction, 1.0) * static_cast<double>(file_bytes - 1));
+    const std::uint64_t offset = offsets[group];
     if (offset >= range.end) break;
     if (offset < range.begin) {
       rows_before_ += rows;
@@ -273,7 +283,10 @@ void ParquetPart::decode_next(Column& column, std::unique_lock<std::mutex>& lock
 class ParquetRows final : public TableRows {
  public:
   ParquetRows(const Table& table, TablePass pass, storage::ParquetTypes types)
-      : TableRows(std::move(pass)), table_(table), types_(types), ranges_(share_byte_ranges(table.files, pass_.share)) {
+      : TableRows(std::move(pass)), table_(table), types_(types) {
+    ranges_ = share_byte_ranges(table.files, pass_.share, [types](const PartFile& file) {
+      return row_group_offsets(*open_parquet(file, types), file.size);
+    });
     for (const ByteRange range : ranges_) all_bytes_ += range.end - range.begin;
   }
 
