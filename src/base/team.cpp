@@ -103,14 +103,14 @@ std::vector<Message> Team::exchange(std::vector<Message> messages) const {
 }
 
 std::vector<Message> Team::exchange(std::vector<Message> messages, bool has_failed) const {
-  constexpr std::size_t kShortWords = 8;
+  const std::size_t short_words = 10 + size() / 2;  // The counts of `exchange_ranges` must fit.
   // Each worker contributes one row to an all-gather. The row holds the sizes of its messages, a flag that it has
   // failed, a flag that a short message is included, and that message.
-  const std::size_t width = size() + 2 + kShortWords;
+  const std::size_t width = size() + 2 + short_words;
   std::vector<std::size_t> rows(width);
   const auto is_short = [&](std::size_t member) { return rows[member * width + size() + 1] != 0; };
   const auto short_part = [&](std::size_t member) {
-    return std::as_writable_bytes(std::span(rows).subspan(member * width + size() + 2, kShortWords));
+    return std::as_writable_bytes(std::span(rows).subspan(member * width + size() + 2, short_words));
   };
   for (std::size_t to = 0; to < size(); ++to) rows[to] = messages[to].size();
   rows[size()] = has_failed ? 1 : 0;
@@ -151,8 +151,16 @@ std::vector<Message> Team::exchange(std::vector<Message> messages, bool has_fail
 }
 
 std::uint64_t Team::sum(std::uint64_t own) const {
-  const std::vector<std::uint64_t> all = gather(own);
-  return std::reduce(all.begin(), all.end());
+  add_up({&own});
+  return own;
+}
+
+void Team::add_up(std::initializer_list<std::uint64_t*> counters) const {
+  std::vector<std::uint64_t> own;
+  for (std::uint64_t* const counter : counters) own.push_back(std::exchange(*counter, 0));
+  for (const std::vector<std::uint64_t>& counts : gather(own)) {
+    for (std::size_t k = 0; k < counts.size(); ++k) *counters.begin()[k] += counts[k];
+  }
 }
 
 std::uint64_t Team::sum_before(std::uint64_t own) const {

@@ -7,12 +7,15 @@
 #include <algorithm>
 #include <cstdint>
 #include <functional>
+#include <initializer_list>
+#include <numeric>
 #include <optional>
 #include <span>
 #include <utility>
 #include <vector>
 
 #include "base/codec/record.hpp"
+#include "base/system/large_array.hpp"
 
 namespace concerto::data {
 
@@ -50,6 +53,23 @@ class Team {
 
   /// Sends `messages[k]` to worker k, and returns the message received from each worker.
   [[nodiscard]] std::vector<Message> exchange(std::vector<Message> messages) const;
+  /// Sends consecutive ranges of `given` without copying them: `counts[k]` elements to worker k. Replaces `received`
+  /// with the ranges from all workers, in the memory that it has if that suffices, and returns their counts.
+  template <class T>
+  std::vector<std::uint32_t> exchange_ranges(const std::vector<T>& given, const std::vector<std::uint32_t>& counts,
+                                             std::vector<T>& received) const {
+    std::vector<std::size_t> sizes;
+    std::vector<std::uint32_t> incoming;
+    for (const std::vector<std::uint32_t>& of_member : gather(counts)) {
+      for (const std::uint32_t count : of_member) sizes.push_back(count * sizeof(T));
+      incoming.push_back(of_member[index()]);
+    }
+    const std::size_t total = std::reduce(incoming.begin(), incoming.end(), std::size_t{0});
+    if (total > received.capacity()) reserve_large(received = std::vector<T>(), total);
+    received.resize(total);
+    all_to_all_(std::as_bytes(std::span(given)), std::as_writable_bytes(std::span(received)), sizes);
+    return incoming;
+  }
 
   /// Returns the `own` of every worker, in worker order. `T` may be a plain value, a string or a vector.
   template <class T>
@@ -82,9 +102,15 @@ class Team {
     return std::nullopt;
   }
   [[nodiscard]] std::uint64_t sum(std::uint64_t own) const;
+  /// Replaces each counter with its sum over all workers. This costs as much as one `sum`.
+  void add_up(std::initializer_list<std::uint64_t*> counters) const;
   /// Returns the sum of `own` over the workers that precede this one.
   [[nodiscard]] std::uint64_t sum_before(std::uint64_t own) const;
   [[nodiscard]] bool any(bool own) const { return sum(own ? 1 : 0) > 0; }
+  /// Returns whether all workers pass the same value.
+  [[nodiscard]] bool agree(std::uint64_t own) const {
+    return std::ranges::count(gather(own), own) == static_cast<std::ptrdiff_t>(size());
+  }
   template <class T>
   [[nodiscard]] T min(T own) const {
     return std::ranges::min(gather(own));
@@ -119,7 +145,7 @@ class Team {
   [[nodiscard]] std::vector<Message> exchange(std::vector<Message> messages, bool has_failed) const;
 
   Share share_;
-  AllToAll all_to_all_;
+  AllToAll all_to_all_ = [](auto given, auto received, auto /*sizes*/) { std::ranges::copy(given, received.begin()); };
 };
 
 }  // namespace concerto::data

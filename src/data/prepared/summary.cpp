@@ -2,6 +2,7 @@
 #include "data/prepared/summary.hpp"
 
 #include <algorithm>
+#include <array>
 
 #include "table/text/time_scale.hpp"
 
@@ -51,14 +52,19 @@ void TrainingSummary::merge_across_team(std::span<const float> first_values, con
   for (const std::vector<float>& values : team.gather(extremes)) range.add(0, {0, 0, {}, {}, values});
   extremes = std::move(range.extremes);
 
-  users = static_cast<RowIndex>(team.sum(users));
-  entries = team.sum(entries);
-  has_repeats = team.any(has_repeats);
-  const std::vector<EntryIndex> most = team.gather(largest_user_count);
-  const auto busiest = static_cast<std::size_t>(std::ranges::max_element(most) - most.begin());
-  second_largest_user_count = team.max(busiest == team.index() ? second_largest_user_count : largest_user_count);
-  largest_user_count = most[busiest];
-  busiest_row = team.gather(busiest_row)[busiest];
+  std::uint64_t all_users = users;
+  std::uint64_t with_repeats = has_repeats ? 1 : 0;
+  team.add_up({&all_users, &entries, &with_repeats});
+  users = static_cast<RowIndex>(all_users);
+  has_repeats = with_repeats > 0;
+  const auto busiest =
+      team.gather(std::array<EntryIndex, 3>{largest_user_count, second_largest_user_count, busiest_row});
+  largest_user_count = second_largest_user_count = 0;
+  for (const auto& [count, second, row] : busiest) {
+    second_largest_user_count = std::max({second_largest_user_count, second, std::min(count, largest_user_count)});
+    if (count > largest_user_count) busiest_row = static_cast<RowIndex>(row);
+    largest_user_count = std::max(largest_user_count, count);
+  }
 }
 
 void TrainingSummary::set_latest_time(std::span<const std::int64_t> sample) try {

@@ -78,7 +78,6 @@ std::uint64_t lines_before(const std::filesystem::path& file, std::uint64_t offs
 }
 
 bool have_same_files(const Team& team, const std::filesystem::path& path) {
-  const auto is_common = [&team](std::uint64_t own) { return team.min(own) == team.max(own); };
   const std::vector<PartFile> files = list_part_files(path);
   Message listing;
   Message times;
@@ -87,11 +86,11 @@ bool have_same_files(const Team& team, const std::filesystem::path& path) {
     for (const Partition& partition : file.partitions) append_fields(listing, partition.value);
     append_fields(times, file.modified_ns);
   }
-  if (!is_common(checksum(listing))) return false;
+  if (!team.agree(checksum(listing))) return false;
   // Even copies with equal times are spot-checked, because archives may give all files the same time.
   constexpr std::size_t kPlaces = 16;
   constexpr std::uint64_t kBytesOfPlace = 4096;
-  const bool are_times_equal = is_common(checksum(times));
+  const bool are_times_equal = team.agree(checksum(times));
   const LongStep step("comparing the copies of " + path.string());
   ChecksumStream contents;
   for (Share place{0, kPlaces}; place.index < kPlaces; ++place.index) {
@@ -106,7 +105,7 @@ bool have_same_files(const Team& team, const std::filesystem::path& path) {
       if (are_times_equal && !range.empty()) break;
     }
   }
-  return is_common(contents.digest());
+  return team.agree(contents.digest());
 }
 
 }  // namespace concerto::data

@@ -199,14 +199,19 @@ bool TextPass::has_every_share_ended() {
 }
 
 void TextPass::add_up_shares() {
-  for (std::uint64_t* count :
-       {&facts_.lines, &facts_.skipped, &facts_.skipped_events, &facts_.unreadable, &facts_.bad_dates, &entries_})
-    *count = team_.sum(*count);
+  team_.add_up(
+      {&facts_.lines, &facts_.skipped, &facts_.skipped_events, &facts_.unreadable, &facts_.bad_dates, &entries_});
   for (std::size_t side = 0; side < 2; ++side) {
     if (!rules_.is_label[side]) continue;
-    facts_.saw_text[side] = team_.any(facts_.saw_text[side]);
-    facts_.saw_decimal[side] = team_.any(facts_.saw_decimal[side]);
-    share_with_no_number_[side] = team_.min(facts_.no_number[side] ? team_.index() : team_.size());
+    const auto seen =
+        team_.gather(std::array{facts_.saw_text[side], facts_.saw_decimal[side], facts_.no_number[side].has_value()});
+    share_with_no_number_[side] = team_.size();
+    for (std::size_t member = 0; member < seen.size(); ++member) {
+      const auto [text, decimal, no_number] = seen[member];
+      facts_.saw_text[side] |= text;
+      facts_.saw_decimal[side] |= decimal;
+      if (no_number) share_with_no_number_[side] = std::min(share_with_no_number_[side], member);
+    }
     if (share_with_no_number_[side] < team_.size() && !facts_.no_number[side]) facts_.no_number[side].emplace();
   }
 }
