@@ -1,6 +1,7 @@
 // Sorts distinct strings in byte order, using a thread pool.
 #pragma once
 
+#include <algorithm>
 #include <bit>
 #include <cstdint>
 #include <cstring>
@@ -27,12 +28,16 @@ struct NumberedLabel {
   return {label + sizeof(size), size};
 }
 
-[[nodiscard]] inline const char* store_label(std::string_view text, TextArena& arena) {
+/// Writes the length and the characters of `text` to `label`, and returns it.
+inline const char* write_label(std::string_view text, char* label) noexcept {
   const auto size = static_cast<std::uint32_t>(text.size());  // A line has at most 1 GiB, so the size fits.
-  char* const label = arena.allocate(sizeof(size) + text.size());
   std::memcpy(label, &size, sizeof(size));
   std::memcpy(label + sizeof(size), text.data(), text.size());
   return label;
+}
+
+[[nodiscard]] inline const char* store_label(std::string_view text, TextArena& arena) {
+  return write_label(text, arena.allocate(sizeof(std::uint32_t) + text.size()));
 }
 
 /// Returns the eight characters after the first `skip` as an integer that sorts in the same order. A shorter string is
@@ -40,8 +45,10 @@ struct NumberedLabel {
 [[nodiscard]] inline std::uint64_t byte_order_key(std::string_view text, std::size_t skip) noexcept {
   static_assert(std::endian::native == std::endian::little);
   std::uint64_t word = 0;
-  if (text.size() >= skip + sizeof(word)) {
-    std::memcpy(&word, text.data() + skip, sizeof(word));
+  if (text.size() > skip && text.size() >= sizeof(word)) {
+    const std::size_t start = std::min(skip, text.size() - sizeof(word));  // A copy of a fixed size needs no call.
+    std::memcpy(&word, text.data() + start, sizeof(word));
+    word >>= 8 * (skip - start);
   } else if (text.size() > skip) {
     std::memcpy(&word, text.data() + skip, text.size() - skip);
   }

@@ -182,10 +182,21 @@ std::vector<std::string> LabelTable::take_sorted(std::vector<std::uint32_t>& ran
     labels[shard] = shards_[shard].take_labels(static_cast<std::uint32_t>(shard));
   });
   std::vector<std::string> sorted = sort_labels(std::move(labels), ranks, pool);
+  clear();
+  return sorted;
+}
+
+void LabelTable::take_each(const std::function<void(std::uint32_t, std::string_view)>& visit) {
+  for (std::uint32_t shard = 0; shard < kShards; ++shard) {
+    for (const NumberedLabel& one : shards_[shard].take_labels(shard)) visit(one.number, label_text(one.label));
+  }
+  clear();
+}
+
+void LabelTable::clear() noexcept {
   for (Shard& shard : shards_) shard.clear();
   peak_bytes_ = 0;
   ++generation_;
-  return sorted;
 }
 
 }  // namespace concerto::data

@@ -6,6 +6,7 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <mutex>
 #include <span>
 #include <string>
@@ -31,8 +32,10 @@ class LabelTable {
 
   /// The texts in ascending byte order; `ranks[number]` is the place of each. Empties the table.
   [[nodiscard]] std::vector<std::string> take_sorted(std::vector<std::uint32_t>& ranks, ThreadPool& pool);
+  /// Calls `visit(number, text)` for the texts in any order, and empties the table.
+  void take_each(const std::function<void(std::uint32_t, std::string_view)>& visit);
 
-  /// Counts the calls of `take_sorted`, each of which ends the validity of all numbers.
+  /// Counts how often the table was emptied, which ends the validity of all numbers.
   [[nodiscard]] std::uint64_t generation() const noexcept { return generation_; }
 
   /// An upper estimate of the memory that the table takes, up to the end of `take_sorted`.
@@ -86,6 +89,8 @@ class LabelTable {
     std::uint32_t size_ = 0;
     TextArena texts_;
   };
+
+  void clear() noexcept;
 
   std::array<Shard, kShards> shards_;
   std::atomic<std::uint64_t> peak_bytes_ = 0;

@@ -89,7 +89,8 @@ class ParquetPart : public std::enable_shared_from_this<ParquetPart> {
   /// Opens `file` and finds the columns of `pass` by name. Throws Error{kBadInput} if the file has rows but lacks a
   /// required column.
   ///
-  /// Reads only the row groups that begin in the byte range `range`, according to `row_group_offsets`. Each section (a run of row groups) that is decoded in advance can buffer about a million rows.
+  /// Reads only the row groups that begin in the byte range `range`, according to `row_group_offsets`. Each section (a
+  /// run of row groups) that is decoded in advance can buffer about a million rows.
   ParquetPart(const std::vector<TableColumn>& columns, const PartFile& file, const TablePass& pass,
               storage::ParquetTypes types, ByteRange range);
 
