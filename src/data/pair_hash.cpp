@@ -19,9 +19,16 @@ std::uint64_t hash_of_id(std::string_view text) noexcept {
   return mix_bits(checksum(std::as_bytes(std::span(text.data(), text.size()))));
 }
 
-ColumnHashes::ColumnHashes(const IdColumn& column) : first_(column.first_index.value_or(0)) {
+ColumnHashes::ColumnHashes(const IdColumn& column) : ColumnHashes(column, {}) {
   labels_.reserve(column.labels.size());
   for (const std::string& label : column.labels) labels_.push_back(hash_of_id(label));
+}
+
+void ColumnHashes::replace_all(std::span<std::uint64_t> values) const noexcept {
+  for (std::uint64_t& value : values)
+    value = labels_.empty() ? hash_of_id(value + first_) : ranks_.rank(static_cast<std::uint32_t>(value));
+  if (labels_.empty()) return;
+  for (std::uint64_t& rank : values) rank = labels_[rank];
 }
 
 RowHashes hashes_of_rows(const IdMap& ids, const LocalRows& numbers, const RowLengths* needed, ThreadPool& pool) {

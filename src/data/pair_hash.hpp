@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -12,6 +13,7 @@
 
 #include "base/random/philox.hpp"
 #include "base/thread_pool.hpp"
+#include "data/build/id_ranks.hpp"
 #include "data/local_rows.hpp"
 #include "table/reader.hpp"
 
@@ -33,16 +35,20 @@ using rng::mix_bits;
 class ColumnHashes {
  public:
   explicit ColumnHashes(const IdColumn& column);
-  /// Creates the mapping for a column whose labels are kept elsewhere. `labels` holds the hash of each label.
-  ColumnHashes(const IdColumn& column, std::vector<std::uint64_t> labels)
-      : first_(column.first_index.value_or(0)), labels_(std::move(labels)) {}
+  /// Creates the mapping for a column whose labels are kept elsewhere. `labels` holds the hash of each label in
+  /// `ranks`.
+  ColumnHashes(const IdColumn& column, std::vector<std::uint64_t> labels, IdRanks ranks = IdRanks::all_below(kNoRow))
+      : first_(column.first_index.value_or(0)), labels_(std::move(labels)), ranks_(std::move(ranks)) {}
   [[nodiscard]] std::uint64_t operator()(std::uint32_t value) const noexcept {
-    return labels_.empty() ? hash_of_id(value + first_) : labels_[value];
+    return labels_.empty() ? hash_of_id(value + first_) : labels_[ranks_.rank(value)];
   }
+  /// Replaces each of `values` with its hash. This is faster, because many cache misses overlap.
+  void replace_all(std::span<std::uint64_t> values) const noexcept;
 
  private:
   std::uint64_t first_;
   std::vector<std::uint64_t> labels_;
+  IdRanks ranks_;
 };
 
 using RowHashes = std::vector<std::uint64_t, UninitializedAllocator<std::uint64_t>>;

@@ -150,8 +150,7 @@ void read_and_build(const ReadLines& read, const BuildLines& build, const FileRu
   if (is_dated && !needs_all_times && building.keeps_newest()) {
     // Most rating files have no duplicate pairs, so first try to build without timestamps. With value filters or
     // `keeps_repeats`, building can miss a duplicate, so check for them beforehand.
-    const bool surely_repeats =
-        (building.filters_values() || building.keeps_repeats) && builder::has_repeats(lines->entries, space);
+    const bool surely_repeats = (building.filters_values() || building.keeps_repeats) && builder::has_repeats(*lines);
     if (!surely_repeats && build(std::exchange(lines, std::nullopt).value(), building, true)) return;
     read_again(dated);
   }

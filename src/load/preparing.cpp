@@ -72,8 +72,12 @@ DataRecord write_directory(const Preparation& task, std::uint64_t memory_bytes, 
 
 }  // namespace
 
-DataRecord prepare_spilled(const Preparation& task, const data::Team& team, const prepared::PartHomes& homes) {
-  return write_directory(task, room_for_building(task), true, team, homes);
+DataRecord prepare_spilled(const Preparation& task) {
+  return write_directory(task, room_for_building(task), true);
+}
+
+DataRecord prepare_together(const Preparation& task, const data::Team& team, const prepared::PartHomes& homes) {
+  return write_directory(task, room_for_building(task), false, team, homes);
 }
 
 /// Returns false if the workers' files differ. Each directory is then prepared separately, and the later comparison of
@@ -84,7 +88,7 @@ bool can_prepare_together(const Preparation& task, const data::Team& team) {
   if (Dataset::is_prepared(data.train)) source.emplace(data.train, *task.pool);
   if (team.any(!(source || task.is_text(data.train)) || !can_spill_validation(task))) return false;
   const std::uint64_t digest = source ? source->files->digest() : 0;
-  if (team.min(digest) != team.max(digest) || (!source && !data::have_same_files(team, data.train))) return false;
+  if (!team.agree(digest) || (!source && !data::have_same_files(team, data.train))) return false;
   return std::ranges::all_of(std::array{data.test, data.validation_file}, [&team](const std::string& file) {
     return !team.any(!file.empty() && !Dataset::is_prepared(file)) || data::have_same_files(team, file);
   });

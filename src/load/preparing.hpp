@@ -22,10 +22,12 @@ struct Preparation : Loader {
 /// the builder. The message of an Error{kOutOfMemory} says how much memory is needed.
 DataRecord prepare(const Preparation& task);
 
-/// Writes the directory like `prepare`, but always spills to disk. A team of workers writes it in parts, and `homes`
-/// says which workers' directories keep each part. Throws `MemoryShortage` on all workers if the ids, or the
-/// interactions of one user, do not fit in memory.
-DataRecord prepare_spilled(const Preparation& task, const data::Team& team = {},
-                           const prepared::PartHomes& homes = {{0}});
+/// Writes the directory like `prepare`, but always spills to disk, which leaves the memory to a run that is training.
+DataRecord prepare_spilled(const Preparation& task);
+
+/// Writes the directory in parts, one for each worker of `team`. `homes` says which workers' directories keep each
+/// part. The workers spill only if the share of one does not fit in its memory. Throws `MemoryShortage` on all workers
+/// if the ids, or the interactions of one user, do not fit either.
+DataRecord prepare_together(const Preparation& task, const data::Team& team, const prepared::PartHomes& homes);
 
 }  // namespace concerto

@@ -494,7 +494,7 @@ class Building {
     if (std::exchange(has_described_held_out_, true)) beside.log = {};
     const auto read_into = [&](const std::string& path, std::optional<builder::Lines>& input) {
       const auto keep = [&](builder::Lines file, const DataSpec& /*options*/, bool stops_at_repeat) {
-        if (stops_at_repeat && builder::has_repeats(file.entries, space_)) return false;
+        if (stops_at_repeat && builder::has_repeats(file)) return false;
         input = std::move(file);
         return true;
       };

@@ -271,7 +271,7 @@ bool prepare_in_parts(const Preparation& task, const JobLoading& job, std::size_
   team.run_together([&] {
     if (homes.homes_in_copy_order(0).size() > homes.copies && !service.listen(team, home == team.index()))
       homes.copies = team.size();
-    prepare_spilled(task, team, homes);
+    prepare_together(task, team, homes);
   });
   return true;
 } catch (const builder::MemoryShortage& shortage) {

@@ -40,16 +40,8 @@ class HighIds {
     if (pending_.size() > known_.size() / 4) merge_pending();  // This amortizes the cost of merging.
   }
 
-  /// Returns the union of the ids of all workers. Uses recursive doubling: each worker sends all ids that it knows to
-  /// the worker 1, 2, 4, ... places before it.
-  [[nodiscard]] AscendingIds gather_all(const data::Team& team) {
+  [[nodiscard]] AscendingIds take_all() {
     merge_pending();
-    for (std::size_t distance = 1; distance < team.size(); distance *= 2) {
-      std::vector<data::Message> messages(team.size());
-      append_fields(messages[(team.index() + team.size() - distance) % team.size()], known_);
-      RecordDecoder(team.exchange(std::move(messages))[(team.index() + distance) % team.size()]).read_trusted(pending_);
-      merge_pending();
-    }
     return std::move(known_);
   }
 
@@ -67,25 +59,13 @@ class HighIds {
 
 }  // namespace
 
-void KeyCounts::merge_across_team(const data::Team& team) {
-  constexpr RowIndex kKeysAtATime = RowIndex{1} << 16U;
-  std::vector<EntryIndex> sums;
-  for (RowIndex first = 0; team.size() > 1 && first < size(); first += static_cast<RowIndex>(sums.size())) {
-    sums.resize(std::min(kKeysAtATime, size() - first));
-    for (RowIndex k = 0; k < sums.size(); ++k) sums[k] = (*this)[first + k];
-    team.reduce(std::span(sums));
-    for (RowIndex k = 0; k < sums.size(); ++k) add(first + k, sums[k] - (*this)[first + k]);
-  }
-}
-
-std::vector<std::uint32_t> distinct_ids(const EntryColumns& entries, Side side, const Workspace& space,
-                                        const data::Team& team) {
+std::vector<std::uint32_t> distinct_ids(const EntryColumns& entries, Side side, const Workspace& space) {
+  if (!space.is_spilling()) return IdRanks::of(entries.ids(side).in_memory(), space.pool()).ids();
   const std::uint64_t most_bits = std::max(std::uint64_t{1} << 26U, 16 * space.ids());
   std::vector<std::uint64_t> low;
   HighIds high_ids;
-  space.run_batches_ordered(entries.size, [&](EntryIndex begin, EntryIndex end, ThreadPool& pool) {
-    std::vector<std::uint32_t> ids = space.is_spilling() ? entries.ids(side).read(begin, end)
-                                                         : IdRanks::of(entries.ids(side).in_memory(), pool).ids();
+  space.run_batches_ordered(entries.size, [&](EntryIndex begin, EntryIndex end, ThreadPool& /*pool*/) {
+    std::vector<std::uint32_t> ids = entries.ids(side).read(begin, end);
     ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
     const auto beyond = std::ranges::partition(ids, [most_bits](std::uint32_t id) { return id < most_bits; });
     std::vector<std::uint32_t> others(beyond.begin(), beyond.end());
@@ -100,9 +80,7 @@ std::vector<std::uint32_t> distinct_ids(const EntryColumns& entries, Side side, 
       return true;
     };
   });
-  low.resize(team.max(low.size()));
-  team.reduce(std::span(low), std::bit_or{});
-  const AscendingIds high = high_ids.gather_all(team);
+  const AscendingIds high = high_ids.take_all();
   std::size_t count = high.size();
   for (const std::uint64_t bits : low) count += static_cast<std::size_t>(std::popcount(bits));
   std::vector<std::uint32_t> all;
@@ -116,11 +94,10 @@ std::vector<std::uint32_t> distinct_ids(const EntryColumns& entries, Side side, 
   return all;
 }
 
-void KeyCounts::count(const EntryColumns& entries, Side side, const IdRanks& ranks, std::uint32_t first,
-                      const Workspace& space) {
+void KeyCounts::count(const EntryColumns& entries, Side side, const IdRanks& ranks, const Workspace& space) {
   space.run_batches_ordered(entries.size, [&](EntryIndex begin, EntryIndex end, ThreadPool& /*pool*/) {
     std::vector<std::uint32_t> keys = entries.ids(side).read(begin, end);
-    for (std::uint32_t& id : keys) id = ranks.rank(id - first);
+    for (std::uint32_t& id : keys) id = ranks.rank(id);
     return [this, keys = std::move(keys)] {
       for (const RowIndex key : keys) add(key);
       return true;
@@ -157,10 +134,10 @@ BucketedEntries sort_into_buckets(const Triples& entries, std::vector<std::uint3
           std::move(next)};
 }
 
-Buckets::Buckets(const KeyCounts& counts, RowRange keys, const Workspace& space) : space_(&space), file_(space) {
+Buckets::Buckets(const KeyCounts& counts, const Workspace& space) : space_(&space), file_(space) {
   EntryIndex total = 0;
-  for (RowIndex key = 0; key < keys.size(); ++key) {
-    const EntryIndex count = counts[keys.begin + key];
+  for (RowIndex key = 0; key < counts.size(); ++key) {
+    const EntryIndex count = counts[key];
     if (key == 0 || total - begins_.back() + ranges_.back().size() + count >= space.batch_size()) {
       ranges_.push_back({key, key});
       begins_.push_back(total);
@@ -171,7 +148,7 @@ Buckets::Buckets(const KeyCounts& counts, RowRange keys, const Workspace& space)
   }
   ends_ = begins_;
   begins_.push_back(total);
-  while (keys.size() >> group_bits_ > std::max<std::uint64_t>(std::uint64_t{1} << 15U, 16 * size())) ++group_bits_;
+  while (counts.size() >> group_bits_ > std::max<std::uint64_t>(std::uint64_t{1} << 15U, 16 * size())) ++group_bits_;
   for (std::uint32_t bucket = 0; bucket < size(); ++bucket)
     first_buckets_.resize(((ranges_[bucket].end - 1) >> group_bits_) + 1, bucket);
 }
@@ -199,11 +176,11 @@ void Buckets::add(const BucketedEntries& batch) {
   }
 }
 
-void Buckets::add_all(const EntryColumns& entries, Side side, const IdRanks& ranks, std::uint32_t first) {
+void Buckets::add_all(const EntryColumns& entries, Side side, const IdRanks& ranks) {
   const auto add_batch = [&](EntryIndex begin, EntryIndex end, ThreadPool& /*pool*/) {
     const Triples batch = entries.read(begin, end);
     std::vector<RowIndex> keys = side == Side::kUsers ? batch.users : batch.items;
-    for (RowIndex& key : keys) key = ranks.rank(key - first);
+    for (RowIndex& key : keys) key = ranks.rank(key);
     return [this, dealt = sort_by_bucket(batch, keys)] {
       add(dealt);
       return true;
@@ -217,26 +194,24 @@ Triples Buckets::take(std::size_t bucket, EntryIndex begin, EntryIndex end) {
   return file_.take(begins_[bucket] + begin, begins_[bucket] + end);
 }
 
-std::vector<Buckets> bucket_by_user(std::span<EntryColumns* const> sets, const IdRanks& users, std::uint32_t first,
-                                    const Workspace& space) {
+std::vector<Buckets> bucket_by_id(std::span<EntryColumns* const> sets, Side side, const IdRanks& ranks,
+                                  const Workspace& space) {
   std::vector<Buckets> buckets;
   if (!space.is_spilling()) {
-    for (EntryColumns* set : sets) buckets.emplace_back(std::exchange(*set, EntryColumns(space)), users.size(), space);
+    for (EntryColumns* set : sets) buckets.emplace_back(std::exchange(*set, EntryColumns(space)), ranks.size(), space);
     return buckets;
   }
-  KeyCounts counts(users.size());  // The room that a set leaves unused is a hole in its files.
-  for (const EntryColumns* set : sets) counts.count(*set, Side::kUsers, users, first, space);
-  space.require_user_fits(counts.largest());
-  for (const EntryColumns* set : sets)
-    buckets.emplace_back(counts, RowRange{0, users.size()}, space).add_all(*set, Side::kUsers, users, first);
+  KeyCounts counts(ranks.size());  // The room that a set leaves unused is a hole in its files.
+  for (const EntryColumns* set : sets) counts.count(*set, side, ranks, space);
+  if (side == Side::kUsers) space.require_user_fits(counts.largest());
+  for (const EntryColumns* set : sets) buckets.emplace_back(counts, space).add_all(*set, side, ranks);
   return buckets;
 }
 
 Buckets bucket_by_user(EntryColumns& entries, const Workspace& space) {
-  const IdRanks users = space.is_spilling()
-                            ? IdRanks::of_ascending(distinct_ids(entries, Side::kUsers, space, {}), space.pool())
-                            : IdRanks();
-  return std::move(bucket_by_user(std::array{&entries}, users, 0, space).front());
+  const IdRanks users =
+      space.is_spilling() ? IdRanks::of_ascending(distinct_ids(entries, Side::kUsers, space), space.pool()) : IdRanks();
+  return std::move(bucket_by_id(std::array{&entries}, Side::kUsers, users, space).front());
 }
 
 }  // namespace concerto::builder

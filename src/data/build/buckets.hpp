@@ -29,11 +29,8 @@ class KeyCounts {
     const auto rest = rest_.find(key);
     return low_[key] + (rest == rest_.end() ? 0 : rest->second);
   }
-  /// Counts the ids of one side of `entries`. The key of an id is the rank of `id - first`, which `ranks` must
-  /// contain.
-  void count(const EntryColumns& entries, Side side, const IdRanks& ranks, std::uint32_t first, const Workspace& space);
-  /// Adds the counts of the other workers. All workers must call this together.
-  void merge_across_team(const data::Team& team);
+  /// Counts the ids of one side of `entries`. The key of an id is its rank in `ranks`, which must contain it.
+  void count(const EntryColumns& entries, Side side, const IdRanks& ranks, const Workspace& space);
   [[nodiscard]] EntryIndex largest() const;
   [[nodiscard]] RowIndex size() const noexcept { return static_cast<RowIndex>(low_.size()); }
 
@@ -42,10 +39,8 @@ class KeyCounts {
   std::unordered_map<RowIndex, EntryIndex> rest_;
 };
 
-/// Returns the distinct ids on one side of the `entries` of all workers of `team`, in ascending order. Temporarily
-/// needs up to 12 bytes per id.
-[[nodiscard]] std::vector<std::uint32_t> distinct_ids(const EntryColumns& entries, Side side, const Workspace& space,
-                                                      const data::Team& team);
+/// Returns the distinct ids on one side of `entries`, in ascending order. Temporarily needs up to 12 bytes per id.
+[[nodiscard]] std::vector<std::uint32_t> distinct_ids(const EntryColumns& entries, Side side, const Workspace& space);
 
 /// A batch of interactions sorted by bucket, with the end position of each bucket.
 struct BucketedEntries {
@@ -61,10 +56,9 @@ struct BucketedEntries {
 /// Interactions grouped into ranges of keys (buckets) of about one batch each. A key is the rank of an id of one side.
 class Buckets {
  public:
-  /// Creates the buckets for the keys of `counts` from `keys.begin` on, which are renumbered from 0. At most
-  /// `counts[k]` interactions may be added for key k. In each bucket, the number of keys plus the number of
-  /// interactions is at most a batch, unless it has a single key.
-  Buckets(const KeyCounts& counts, RowRange keys, const Workspace& space);
+  /// Creates the buckets for the keys of `counts`. At most `counts[k]` interactions may be added for key k. In each
+  /// bucket, the number of keys plus the number of interactions is at most a batch, unless it has a single key.
+  Buckets(const KeyCounts& counts, const Workspace& space);
   /// Makes one bucket of all `entries`, whose keys are less than `keys`.
   Buckets(EntryColumns entries, RowIndex keys, const Workspace& space);
 
@@ -73,8 +67,8 @@ class Buckets {
   /// Writes the result of `sort_by_bucket` to the buckets. Each bucket keeps its interactions in the order in which
   /// they were added.
   void add(const BucketedEntries& batch);
-  /// Adds all `entries`. The key of each is the rank of its id on `side`, less `first`.
-  void add_all(const EntryColumns& entries, Side side, const IdRanks& ranks, std::uint32_t first);
+  /// Adds all `entries`. The key of each is the rank of its id on `side`.
+  void add_all(const EntryColumns& entries, Side side, const IdRanks& ranks);
 
   [[nodiscard]] std::size_t size() const noexcept { return ranges_.size(); }
   /// Returns the most interactions that were counted for any bucket, or a batch if that is more.
@@ -98,12 +92,12 @@ class Buckets {
   EntryColumns file_;
 };
 
-/// Distributes each of `sets` to the same buckets, in ascending order of users. The key of a user is the rank of its
-/// id, less `first`. If the workspace is not spilling, the interactions are moved out of `sets`. All workers must call
-/// this together.
-[[nodiscard]] std::vector<Buckets> bucket_by_user(std::span<EntryColumns* const> sets, const IdRanks& users,
-                                                  std::uint32_t first, const Workspace& space);
-/// Distributes one set with any user ids, like the other overload.
+/// Distributes each of `sets` to the same buckets, in ascending order of the ids on `side`, whose keys are their
+/// `ranks`. If the workspace is not spilling, the interactions are moved out of `sets`. All workers must call this
+/// together.
+[[nodiscard]] std::vector<Buckets> bucket_by_id(std::span<EntryColumns* const> sets, Side side, const IdRanks& ranks,
+                                                const Workspace& space);
+/// Distributes one set with any user ids, like `bucket_by_id`.
 [[nodiscard]] Buckets bucket_by_user(EntryColumns& entries, const Workspace& space);
 
 }  // namespace concerto::builder

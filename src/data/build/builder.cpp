@@ -1,16 +1,16 @@
-// The second half of the builder, and the order of all its steps.
+// The order of the builder's steps.
 //
-// The ids are replaced by rows, and the interactions are distributed to buckets of user rows. Each bucket is sorted,
-// has its duplicates merged, and is written. Its interactions then go to buckets of item rows, where they arrive
-// already sorted by user. With several workers, each receives the interactions of its own rows and writes them as one
-// part of the directory.
+// After the selection, the ids are replaced by rows, and the interactions are distributed to buckets of user rows. Each
+// bucket is sorted, has its duplicates merged, and is written. Its interactions then go to buckets of item rows, where
+// they arrive already sorted by user. With several workers, each receives the interactions of its own rows and writes
+// them as one part of the directory.
 #include "data/build/builder.hpp"
 
 #include <algorithm>
 #include <array>
 #include <iterator>
 #include <limits>
-#include <numeric>
+#include <ranges>
 #include <span>
 #include <string>
 #include <utility>
@@ -24,362 +24,38 @@
 #include "data/build/grouping.hpp"
 #include "data/build/repeats.hpp"
 #include "data/build/row_ids.hpp"
+#include "data/build/row_sets.hpp"
 #include "data/build/selection.hpp"
 #include "data/pair_sample.hpp"
 #include "data/prepared/part_joining.hpp"
 #include "data/prepared/stored_lines.hpp"
-#include "data/times/visits.hpp"
 #include "table/text/times.hpp"
 
 namespace concerto::builder {
 namespace {
 
-/// A file and the mappings from its ids to training rows.
-struct FileRows {
-  const Lines* file;
-  const RowLookup* users;
-  const RowLookup* items;
-};
-
-template <class T>
-void append_array_to(std::vector<T>& all, std::vector<T> more) {
-  if (all.capacity() == 0) return all.swap(more);
-  all.insert(all.end(), std::make_move_iterator(more.begin()), std::make_move_iterator(more.end()));
-}
-
-/// Counts the unknown users among `entries`, and notes their visits if there are times. `hashes` are those
-/// of the users.
-void note_unknown_users(const Triples& entries, const FileRows& rows, const data::ColumnHashes& hashes,
-                        HeldOut& result) {
-  std::vector<EntryIndex> positions;
-  for (EntryIndex i = 0; i < entries.size(); ++i) {
-    if (rows.users->row(entries.users[i]) == kNoRow) positions.push_back(i);
-  }
-  std::ranges::stable_sort(positions, {}, [&](EntryIndex i) { return entries.users[i]; });
-  std::vector<data::VisitEvent> events;
-  for (std::size_t k = 0; k < positions.size(); ++k) {
-    const EntryIndex i = positions[k];
-    const std::uint32_t user = entries.users[i];
-    if (!entries.times.empty())
-      events.push_back({entries.times[i], entries.items[i], rows.items->row(entries.items[i]),
-                        entries.values.empty() ? 1.0F : entries.values[i]});
-    if (k + 1 < positions.size() && entries.users[positions[k + 1]] == user) continue;
-    ++result.unknown_users;
-    if (events.size() > 1) data::add_visit(hashes(user), events, result.visits);
-    events.clear();
-  }
-}
-
-/// Merges the `entries` of equal pairs by the ids of their file, so that a repeated one counts like a known one. They
-/// go to `piece` in ascending order of those ids.
-void merge_unknown(const Triples& entries, const FileRows& rows, const MergeRule& rule, bool keeps_names,
-                   HeldOut& piece) {
-  const auto key = [&](EntryIndex i) { return std::pair(entries.users[i], entries.items[i]); };
-  const auto named = [&](EntryIndex i) {
-    return NamedEntry{rows.file->id_text(Side::kUsers, entries.users[i]),
-                      rows.file->id_text(Side::kItems, entries.items[i])};
-  };
-  std::vector<EntryIndex> positions(entries.size());
-  std::iota(positions.begin(), positions.end(), 0);
-  std::ranges::sort(positions, {}, [&](EntryIndex i) { return std::pair(key(i), i); });
-  std::vector<UnknownEntry>& merged = piece.unknown;
-  for (std::size_t k = 0; k < positions.size(); ++k) {
-    const EntryIndex i = positions[k];
-    const float value = entries.values.empty() ? 1.0F : entries.values[i];
-    const bool repeats = k > 0 && key(i) == key(positions[k - 1]);
-    if (repeats && rule.duplicates == Duplicates::kError) {
-      throw Error(ErrorCode::kBadInput,
-                  fmt::format("user {}, item {} occurs more than once", named(i).user, named(i).item),
-                  "data.duplicates");
-    }
-    if (!repeats || rule.duplicates == Duplicates::kKeep) {
-      merged.push_back({rows.users->row(entries.users[i]), rows.items->row(entries.items[i]), value});
-      if (keeps_names) piece.named_unknown.push_back(named(i));
-    } else if (rule.use_values) {
-      merged.back().value = rule.duplicates == Duplicates::kSum ? merged.back().value + value : value;
-    }
-    if (keeps_names) piece.named_unknown.back().value = merged.back().value;
-  }
-}
-
-/// A set of interactions on its way to a matrix. Its counts cover only this worker, unless noted otherwise.
-struct RowSet {
-  RowSet(const char* set_name, const MergeRule& merging, const Workspace& space)
-      : name(set_name), rule(merging), known(space) {}
-
-  /// Adds the `entries` whose user and item have rows to `known`, and returns the others with their ids and times.
-  [[nodiscard]] EntryColumns add(EntryColumns entries, const FileRows& rows, const Workspace& space) {
-    EntryColumns others(space);
-    space.run_batches_ordered(entries.size, [&](EntryIndex begin, EntryIndex end, ThreadPool& /*pool*/) {
-      Triples batch = entries.take(begin, end);
-      Triples in_ids;
-      std::size_t kept = 0;
-      for (std::size_t i = 0; i < batch.size(); ++i) {
-        const RowIndex user = rows.users->row(batch.users[i]);
-        const RowIndex item = rows.items->row(batch.items[i]);
-        if (user != kNoRow && item != kNoRow) {
-          if (!batch.values.empty()) batch.values[kept] = batch.values[i];
-          if (!batch.times.empty()) batch.times[kept] = batch.times[i];
-          batch.users[kept] = user;
-          batch.items[kept++] = item;
-          continue;
-        }
-        in_ids.users.push_back(batch.users[i]);
-        in_ids.items.push_back(batch.items[i]);
-        if (!batch.values.empty()) in_ids.values.push_back(batch.values[i]);
-        if (!batch.times.empty()) in_ids.times.push_back(batch.times[i]);
-      }
-      truncate_array(batch.users, kept);
-      truncate_array(batch.items, kept);
-      truncate_array(batch.values, kept);
-      truncate_array(batch.times, name == prepared::kInputPart ? kept : 0);
-      return [&, in_rows = std::move(batch), in_ids = std::move(in_ids)]() mutable {
-        known.append(std::move(in_rows));
-        others.append(std::move(in_ids));
-        return true;
-      };
-    });
-    return others;
-  }
-
-  /// Merges the duplicates among interactions that `add` has returned, and completes the counts and the visits of
-  /// `result`. The interactions go to `files`, or to `result` if that is null. All workers must call this together.
-  void add_unknown(EntryColumns entries, const FileRows& rows, bool keeps_names, prepared::HeldOutWriter* files,
-                   const Workspace& space) {
-    const bool has_times = entries.times.exists();
-    Buckets users = bucket_by_user(entries, space);
-    const data::ColumnHashes hashes = has_times ? rows.file->hashes(Side::kUsers) : data::ColumnHashes(IdColumn());
-    for (std::size_t bucket = 0; bucket < users.size(); ++bucket) {
-      const Triples batch = users.take(bucket);
-      note_unknown_users(batch, rows, hashes, result);
-      data::keep_sample_of_visits(result.visits);
-      HeldOut piece;
-      merge_unknown(batch, rows, rule, keeps_names, piece);
-      unknown += piece.unknown.size();
-      result.merged += batch.size() - piece.unknown.size();
-      if (files != nullptr) {
-        files->append_unknown(piece);
-      } else {
-        append_array_to(result.unknown, std::move(piece.unknown));
-        append_array_to(result.named_unknown, std::move(piece.named_unknown));
-      }
-    }
-    if (files != nullptr) files->unknown_users = result.unknown_users;
-    data::keep_sample_of_visits(result.visits, space.team());
-    unknown = space.team().sum(unknown);
-  }
-
-  [[nodiscard]] bool is_held_out() const { return name == prepared::kTestPart || name == prepared::kValidationPart; }
-
-  /// Appends the next rows to `result.known`.
-  void keep(CompressedMatrix rows, std::vector<std::int64_t> more_times = {}) {
-    append_array_to(times, std::move(more_times));
-    CompressedMatrix& all = result.known;
-    for (EntryIndex& offset : rows.offsets) offset += all.columns.size();
-    if (!all.offsets.empty()) all.offsets.pop_back();
-    append_array_to(all.offsets, std::move(rows.offsets));
-    append_array_to(all.columns, std::move(rows.columns));
-    append_array_to(all.values, std::move(rows.values));
-    all.rows += rows.rows;
-    all.column_count = rows.column_count;
-  }
-
-  std::string name;
-  MergeRule rule;
-  EntryColumns known;               ///< The interactions that have a user row and an item row, until they are grouped.
-  HeldOut result;                   ///< It has interactions only if they are not written to files.
-  std::vector<std::int64_t> times;  ///< Those of `result.known`. Only the input lines have any.
-  EntryIndex unknown = 0;           ///< The merged interactions with an unknown user or item, on all workers.
-  std::optional<Buckets> buckets;
-  std::optional<GroupedEntries> surveyed;  ///< The only bucket, if it has already been merged for a survey.
-  bool gains_values = false;  ///< Whether interactions without values get some, because repeated pairs are summed.
-
-  // The remaining fields are for the sets beside a training set.
-  const char* key = nullptr;  ///< The configuration key of the split that created the set, or null.
-  bool drops_trained = false;
-  EntryIndex dropped = 0;
-  PreparedTestFacts facts;
-};
-
-/// Sorts sets by user and merges their duplicates. All workers must call each function together, except for `merge`.
-class UserSorter {
- public:
-  /// `row_text` returns the id of a row for messages. For users, all workers call it together.
-  UserSorter(RowIndex users, RowIndex items, data::IdFormatter row_text, const Workspace& space)
-      : items_(items),
-        row_text_(std::move(row_text)),
-        space_(&space),
-        // The users are in random order, so all chunks of user rows are assumed to be the same amount of work.
-        owners_(
-            Side::kUsers, users, [](RowRange) { return EntryIndex{2}; }, space) {}
-
-  [[nodiscard]] const RowOwners& owners() const noexcept { return owners_; }
-
-  /// Sends the interactions to the owners of their rows, and distributes them to buckets that have the same users in
-  /// all `sets`. Also shows the summed weights of the first set to `saturation`, unless that is null.
-  void group(std::span<RowSet> sets, data::PairWeightCapping* saturation = nullptr) const {
-    std::vector<EntryColumns*> entries;
-    for (RowSet& set : sets) {
-      owners_.send(*entries.emplace_back(&set.known));
-      set.gains_values = set.rule.use_values && set.rule.duplicates == Duplicates::kSum &&
-                         !space_->team().any(set.known.values.exists());
-    }
-    const RowRange own = owners_.own_rows();
-    std::vector<Buckets> buckets = bucket_by_user(entries, IdRanks::all_below(own.size()), own.begin, *space_);
-    for (std::size_t k = 0; k < sets.size(); ++k) {
-      sets[k].buckets = std::move(buckets[k]);
-      sets[k].known.clear();
-    }
-    if (space_->is_spilling()) release_freed_memory();
-    for (RowSet& set : sets) survey(set, std::exchange(saturation, nullptr));
-  }
-
-  /// Runs `work` for each bucket of a grouped set like `Workspace::run_ordered`, and names the ids of a refused pair.
-  void for_each_bucket(const RowSet& set,
-                       const std::function<Workspace::OrderedStep(std::size_t, ThreadPool&)>& work) const {
-    const data::Team& team = space_->team();
-    const Buckets& buckets = set.buckets.value();
-    std::optional<RowIndex> own;
-    std::string message;
-    try {
-      space_->run_ordered(buckets.size(), buckets.capacity(), work, "sorting the interactions by user");
-    } catch (const PairError& error) {
-      own = error.row;
-      message = fmt::format(", item {}{}", row_text_(Side::kItems, error.column), error.message());
-    }
-    // The id of the user may be stored on another worker.
-    const std::optional<RowIndex> user = team.first_present(own);
-    if (!user) return;
-    message = std::ranges::max(team.gather(own == user ? message : ""));
-    throw Error(ErrorCode::kBadInput, "user " + row_text_(Side::kUsers, *user) + message, "data.duplicates");
-  }
-
-  /// Returns the sorted and merged rows of a bucket.
-  [[nodiscard]] GroupedEntries merge(RowSet& set, std::size_t bucket, ThreadPool& pool) const {
-    GroupedEntries grouped;
-    if (set.surveyed) {
-      grouped = *std::exchange(set.surveyed, std::nullopt);
-    } else {
-      Buckets& buckets = set.buckets.value();
-      const RowIndex first = owners_.own_rows().begin + buckets.keys(bucket).begin;
-      Triples batch = buckets.take(bucket);
-      for (std::size_t i = 0; first > 0 && i < batch.size(); ++i) batch.users[i] -= first;
-      grouped = group_by_row(
-          {std::move(batch.users), std::move(batch.items), std::move(batch.values), std::move(batch.times)},
-          buckets.keys(bucket).size(), items_, pool);
-      if (set.rule.keeps_places) grouped.times.places = large_array<std::uint32_t>(grouped.times.times.size(), pool);
-      if (space_->is_spilling()) grouped.spare = {};
-      try {
-        (void)sort_and_merge(grouped, set.rule, pool);
-      } catch (PairError& error) {
-        error.row += first;
-        throw;
-      }
-    }
-    if (set.gains_values) grouped.matrix.values.resize(grouped.matrix.columns.size(), 1.0F);
-    return grouped;
-  }
-
- private:
-  /// Makes an extra pass that sums the repeated pairs, if a later step must know about them before its first bucket.
-  void survey(RowSet& set, data::PairWeightCapping* saturation) const {
-    const bool may_gain_values = std::exchange(set.gains_values, false);
-    if (!may_gain_values && saturation == nullptr) return;
-    bool has_sums = false;
-    for_each_bucket(set, [&](std::size_t bucket, ThreadPool& pool) {
-      return [&, merged = merge(set, bucket, pool)]() mutable {
-        has_sums = has_sums || !merged.matrix.values.empty();
-        if (saturation != nullptr) saturation->survey_sums(merged.matrix.view());
-        if (set.buckets->size() == 1) set.surveyed = std::move(merged);
-        return saturation != nullptr || !has_sums;
-      };
-    });
-    set.gains_values = may_gain_values && space_->team().any(has_sums);
-  }
-
-  RowIndex items_;
-  data::IdFormatter row_text_;
-  const Workspace* space_;
-  RowOwners owners_;
-};
-
 PairSample sample_of_batch(std::span<const std::uint32_t> users, std::span<const std::uint32_t> items,
                            const IdHashes& hashes) {
   PairSample sample;
   std::uint64_t limit = std::numeric_limits<std::uint64_t>::max();
-  for (std::size_t k = 0; k < users.size(); ++k) {
-    const std::uint64_t hash = data::hash_of_pair(hashes.users(users[k]), hashes.items(items[k]));
-    if (hash > limit) continue;
-    sample.lowest.push_back(hash);
+  constexpr std::size_t kBlock = 1024;
+  std::vector<std::uint64_t> of_users;
+  std::vector<std::uint64_t> of_items;
+  for (std::size_t first = 0; first < users.size(); first += kBlock) {
+    const std::size_t count = std::min(kBlock, users.size() - first);
+    of_users.assign_range(users.subspan(first, count));
+    of_items.assign_range(items.subspan(first, count));
+    hashes.users.replace_all(of_users);
+    hashes.items.replace_all(of_items);
+    for (std::size_t k = 0; k < count; ++k) {
+      if (const std::uint64_t hash = data::hash_of_pair(of_users[k], of_items[k]); hash <= limit)
+        sample.lowest.push_back(hash);
+    }
     if (sample.lowest.size() < 2 * PairSample::kMost) continue;
     sample = sample_of_all(std::span(&sample, 1));
     if (sample.lowest.size() == PairSample::kMost) limit = sample.lowest.back();
   }
   return sample;
-}
-
-/// Loads only the labels that `column` uses, and renumbers its values to match.
-void attach_labels(IdColumn& column, const LabelColumn& labels, ThreadPool& pool) {
-  if (!column.is_label || column.values.empty()) return;
-  const IdRanks used = IdRanks::of(column.values, pool);
-  for (std::uint32_t& value : column.values) value = used.rank(value);
-  column.labels.clear();
-  labels.for_each([&](std::uint32_t position, std::string_view label) {
-    if (used.rank(position) != kNoRow) column.labels.emplace_back(label);
-  });
-}
-
-/// Sorts lines by user and item. Of lines that have neither values nor times, one of each pair is kept unless
-/// `keeps_repeats` is set.
-void sort_lines(RawRatings& lines, bool keeps_repeats) {
-  const auto pair = [&lines](EntryIndex i) { return std::pair(lines.users.values[i], lines.items.values[i]); };
-  std::vector<EntryIndex> order(lines.size());
-  std::iota(order.begin(), order.end(), 0);
-  std::ranges::stable_sort(order, {}, pair);
-  if (!keeps_repeats) order.erase(std::ranges::unique(order, {}, pair).begin(), order.end());
-  const auto reorder = [&order](auto& column) {
-    const auto before = std::exchange(column, {});
-    for (std::size_t k = 0; k < order.size() && !before.empty(); ++k) column.push_back(before[order[k]]);
-  };
-  reorder(lines.users.values);
-  reorder(lines.items.values);
-  reorder(lines.values);
-  reorder(lines.times);
-}
-
-/// Returns the lines of all workers with their ids, as `sort_lines` leaves them. The result is empty on a worker that
-/// passes false for `wants_them`.
-RawRatings collect_lines(EntryColumns entries, const Lines& file, bool keeps_repeats, bool wants_them,
-                         const Workspace& space) {
-  const data::Team& team = space.team();
-  RawRatings pairs;
-  pairs.users = file.metadata.users;
-  pairs.items = file.metadata.items;
-  pairs = as_ratings(entries.take(0, entries.size), std::move(pairs));
-  sort_lines(pairs, keeps_repeats);
-  attach_labels(pairs.users, file.user_labels, space.pool());
-  const auto labels_before = static_cast<std::uint32_t>(team.sum_before(pairs.users.labels.size()));
-  for (std::uint32_t& user : pairs.users.values) user += labels_before;
-
-  data::Message own;
-  append_fields(own, std::exchange(pairs.users.values, {}), std::exchange(pairs.items.values, {}),
-                std::exchange(pairs.values, {}), std::exchange(pairs.times, {}));
-  for (const std::string& label : std::exchange(pairs.users.labels, {})) append_fields(own, label);
-  std::vector<data::Message> messages;
-  for (const int wants : team.gather(wants_them ? 1 : 0)) messages.push_back(wants != 0 ? own : data::Message());
-  for (const data::Message& message : team.exchange(std::move(messages))) {
-    if (message.empty()) continue;
-    RecordDecoder reader(message);
-    Triples more;
-    reader.read_trusted(more.users, more.items, more.values, more.times);
-    append_array_to(pairs.users.values, std::move(more.users));
-    append_array_to(pairs.items.values, std::move(more.items));
-    append_array_to(pairs.values, std::move(more.values));
-    append_array_to(pairs.times, std::move(more.times));
-    while (!reader.is_at_end()) reader.read_trusted(pairs.users.labels.emplace_back());
-  }
-  attach_labels(pairs.items, file.item_labels, space.pool());
-  return pairs;
 }
 
 /// Returns the pairs of `entries` that count as seen, which are those without the mark of a shown event.
@@ -438,10 +114,11 @@ void check_dropped_pairs(EntryIndex dropped, EntryIndex left, Duplicates duplica
   }
 }
 
-/// Returns the interactions of a matrix whose first row is the user `first`.
-Triples entries_of(CompressedMatrix by_user, RowIndex first) {
-  Triples entries{{}, std::move(by_user.columns), std::move(by_user.values), {}};
-  entries.users.reserve(entries.items.size());
+/// Returns the interactions of a matrix whose first row is the user `first`. It reuses the memory of `spare`.
+Triples entries_of(CompressedMatrix by_user, RowIndex first, std::vector<RowIndex> spare = {}) {
+  Triples entries{std::move(spare), std::move(by_user.columns), std::move(by_user.values), {}};
+  entries.users.clear();
+  reserve_large(entries.users, entries.items.size());
   for (RowIndex row = 0; row < by_user.rows; ++row) entries.users.resize(by_user.offsets[row + 1], first + row);
   return entries;
 }
@@ -490,23 +167,17 @@ class Assembly {
     if (options_.keep_times && options_.caps_late_times)
       result_.summary.set_latest_time(times_of(train, team_).sample());
     if (options_.names_unknown) note_filtered_items();
-    if (!transposes_) {
+    if (deals_items_) {
       item_counts_ = KeyCounts(items_.size());
-      item_counts_.count(train, Side::kItems, IdRanks::all_below(items_.size()), 0, space_);
-      item_counts_.merge_across_team(team_);
+      item_counts_.count(train, Side::kItems, IdRanks::all_below(items_.size()), space_);
     }
-    const auto work_of = [this](RowRange chunk) {
-      EntryIndex sum = chunk.size();
-      for (RowIndex item = chunk.begin; !transposes_ && item < chunk.end; ++item) sum += item_counts_[item];
-      return sum;
-    };
-    const RowOwners& item_owners = item_owners_.emplace(Side::kItems, items_.size(), work_of, space_);
+    const RowOwners& item_owners = item_owners_.emplace(items_.size(), &train.items, team_);
     if (writer_ == nullptr) return;
-    writer_->set_rows(sorter_.owners().row_layout(), item_owners.row_layout());
+    writer_->set_rows(sorter_.owners().layout, item_owners.layout);
     for (std::size_t section = 0; section < RowIds::kSections; ++section) {
-      const std::string name = team_.size() == 1 ? "users.ids" : prepared::kUserIdSection + std::to_string(section);
-      users_.write_section(section, writer_->sink(name));
-      if (is_home_) items_.write_section(section, writer_->sink("items.ids"));
+      const std::string ending = team_.size() == 1 ? ".ids" : fmt::format(".ids.{}", section);
+      users_.write_section(section, writer_->sink("users" + ending));
+      items_.write_section(section, writer_->sink("items" + ending));
     }
   }
 
@@ -529,11 +200,10 @@ class Assembly {
 
   /// Sorts, merges and writes all sets. Returns false if it stopped at a repeated pair.
   [[nodiscard]] bool sort(bool stops_at_repeat) {
-    const RowRange own = item_owners_.value().own_rows();
     std::optional<Buckets> items;
-    if (space_.is_spilling()) items.emplace(item_counts_, own, space_);
+    if (deals_items_) items.emplace(item_counts_, space_);
     EntryColumns for_items(space_);
-    if (!sort_users(team_.size() == 1 && items ? &*items : nullptr, for_items, stops_at_repeat)) return false;
+    if (!sort_users(items ? &*items : nullptr, for_items, stops_at_repeat)) return false;
     if (writer_ != nullptr) {
       const EntryIndex before = team_.sum_before(writer_->by_user().entries());
       merged_.for_each(
@@ -544,14 +214,13 @@ class Assembly {
       transpose_all();
       return true;
     }
-    item_owners_->send(for_items);
-    if (items) {
-      items->add_all(for_items, Side::kItems, IdRanks::all_below(own.size()), own.begin);
-      for_items.clear();
-    } else {
-      items.emplace(std::move(for_items), own.size(), space_);
-    }
-    write_items(*items, own.begin);
+    const RowOwners& owners = item_owners_.value();
+    send_to_owners(for_items, Side::kItems, owners.borders, space_);
+    if (!items)
+      items =
+          std::move(bucket_by_id(std::array{&for_items}, Side::kItems, IdRanks::of_range(owners.own), space_).front());
+    for_items.clear();
+    write_items(*items, owners.own.begin);
     return true;
   }
 
@@ -564,15 +233,19 @@ class Assembly {
   /// This is the last step at which a worker has both the interactions and their ids, so it also samples the pairs for
   /// a directory.
   void replace_ids_with_rows(EntryColumns& entries) {
+    const Lines& file = inputs_.training;
+    NamedIds users = users_.take_named();
+    NamedIds items = items_.take_named();
     std::optional<IdHashes> hashes;
-    if (writer_ != nullptr)
-      hashes.emplace(inputs_.training.hashes(Side::kUsers), inputs_.training.hashes(Side::kItems));
+    if (writer_ != nullptr) hashes.emplace(file.hashes(Side::kUsers, users), file.hashes(Side::kItems, items));
+    const RowLookup& user_rows = users.rows_in(users_.lookup());
+    const RowLookup& item_rows = items.rows_in(items_.lookup());
     PairSample own;
     space_.run_batches_ordered(entries.size, [&](EntryIndex begin, EntryIndex end, ThreadPool& pool) {
       Triples batch{entries.users.take(begin, end), entries.items.take(begin, end), {}, {}};
       PairSample sample = hashes ? sample_of_batch(batch.users, batch.items, *hashes) : PairSample();
-      replace_by_rows(batch.users, users_.lookup(), pool);
-      replace_by_rows(batch.items, items_.lookup(), pool);
+      replace_by_rows(batch.users, user_rows, pool);
+      replace_by_rows(batch.items, item_rows, pool);
       entries.put(begin, std::move(batch));
       return [&own, sample = std::move(sample)] {
         own = sample_of_all(std::array{own, sample});
@@ -585,10 +258,12 @@ class Assembly {
   }
 
   void note_filtered_items() {
+    const Lines& file = inputs_.training;
+    std::vector<std::uint32_t> own =
+        NamedIds(selection_.dropped, Side::kItems, file.borders(Side::kItems), space_).own_ids();
+    std::erase_if(own, [this](std::uint32_t id) { return items_.is_used(id); });
     std::vector<std::string>& ids = result_.counts.filtered_items;
-    for (const std::uint32_t id : distinct_ids(selection_.dropped, Side::kItems, space_, team_)) {
-      if (!items_.is_used(id)) ids.push_back(inputs_.training.id_text(Side::kItems, id));
-    }
+    ids = file.id_texts(Side::kItems, team_.gather(own) | std::views::join | std::ranges::to<std::vector>());
     std::ranges::sort(ids);
   }
 
@@ -668,7 +343,8 @@ class Assembly {
     if (set.is_held_out()) prepared::count_held_out(rows.view(), set.key == nullptr ? &train : nullptr, facts);
     return [this, &set, facts, merged, dropped, bucket, rows = std::move(rows),
             times = std::move(grouped.times)]() mutable {
-      for (const auto count : kTestCounts) set.facts.*count += facts.*count;
+      set.facts.known += facts.known;
+      set.facts.trained += facts.trained;
       set.result.merged += merged;
       set.dropped += dropped;
       if (writer_ == nullptr) {
@@ -683,7 +359,7 @@ class Assembly {
   /// Adds the next users of the training set to the summary and to the directory. `first` is counted from this worker's
   /// first row.
   void add_users(RowIndex first, GroupedEntries& users) {
-    result_.summary.add(sorter_.owners().own_rows().begin + first, users.matrix.view());
+    result_.summary.add(sorter_.owners().own.begin + first, users.matrix.view());
     if (team_.size() > 1) {
       const std::size_t wanted = prepared::TrainingSummary::kSampledValues - first_values_.size();
       std::copy_n(users.matrix.values.begin(), std::min(wanted, users.matrix.values.size()),
@@ -714,24 +390,31 @@ class Assembly {
       if (!options_.keep_times) merged.times = {};
       if (sets_.size() > 1) merged.spare = {};  // The other sets are built in its room.
       const RowIndex first = train.buckets->keys(bucket).begin;
-      const RowIndex first_row = sorter_.owners().own_rows().begin + first;
+      const RowIndex first_row = sorter_.owners().own.begin + first;
       data::PairWeightCapping::CappedSums capped;
       if (saturation) capped = saturation->cap(merged.matrix.view(), merged.matrix.values, first_row);
       std::vector<Workspace::OrderedStep> others;
       for (RowSet& set : std::span(sets_).subspan(1))
         others.push_back(merge_beside(set, bucket, merged.matrix.view(), pool));
       BucketedEntries dealt;
-      if (!transposes_) dealt.entries = entries_of(merged.matrix, first_row);
-      if (items != nullptr) dealt = items->sort_by_bucket(dealt.entries, dealt.entries.items);
-      return [&, bucket, first, capped, merged = std::move(merged), others = std::move(others),
+      if (items != nullptr) {
+        const Triples entries = entries_of(merged.matrix, first_row);
+        dealt = items->sort_by_bucket(entries, entries.items);
+      }
+      return [&, bucket, first, first_row, capped, merged = std::move(merged), others = std::move(others),
               dealt = std::move(dealt)]() mutable {
         train.result.merged += train.buckets->entries(bucket) - merged.matrix.columns.size();
         saturated.add(capped);
         for (const Workspace::OrderedStep& finish_other : others) finish_other();
         if (stops_at_repeat && has_found_repeats()) return false;
         add_users(first, merged);
-        items != nullptr ? items->add(dealt) : for_items.append(std::move(dealt.entries));
-        if (transposes_) by_user_ = std::move(merged);
+        if (items != nullptr) {
+          items->add(dealt);
+        } else if (transposes_) {
+          by_user_ = std::move(merged);
+        } else {
+          for_items.append(entries_of(std::move(merged.matrix), first_row, std::move(merged.spare.columns)));
+        }
         return true;
       };
     });
@@ -755,16 +438,17 @@ class Assembly {
         result_.input.emplace(std::exchange(held_out.known, {}), std::move(set.times), std::exchange(other_input_, {}));
       if (!set.is_held_out()) continue;
       PreparedTestFacts& facts = set.facts;
-      for (const auto count : kTestCounts) facts.*count = team_.sum(facts.*count);
+      std::uint64_t merged = held_out.merged;
+      std::uint64_t unknown_users = held_out.unknown_users;
+      team_.add_up({&facts.known, &facts.trained, &merged, &set.dropped, &unknown_users});
       facts.entries = facts.known + set.unknown;
       facts.user_ids = held_out.user_ids;
       facts.item_ids = held_out.item_ids;
-      (set.key != nullptr ? counts.held_out_merged : facts.merged) += team_.sum(held_out.merged);
-      const EntryIndex dropped = team_.sum(set.dropped);
-      counts.held_out_known += dropped;
-      check_dropped_pairs(dropped, facts.entries, options_.duplicates, set.key);
+      (set.key != nullptr ? counts.held_out_merged : facts.merged) += merged;
+      counts.held_out_known += set.dropped;
+      check_dropped_pairs(set.dropped, facts.entries, options_.duplicates, set.key);
       const bool is_test = set.name == prepared::kTestPart;
-      if (!is_test) result_.unknown_validation_users = team_.sum(held_out.unknown_users);
+      if (!is_test) result_.unknown_validation_users = unknown_users;
       (is_test ? result_.test_facts : result_.validation_facts) = facts;
       (is_test ? result_.test_visits : result_.validation_visits) = held_out.visits;
       if (writer_ == nullptr) (is_test ? result_.test : result_.validation) = std::move(held_out);
@@ -807,7 +491,6 @@ class Assembly {
   }
 
   static constexpr std::uint64_t kBytesOfPair = 50;  ///< What collecting a line without a row takes.
-  static constexpr std::array kTestCounts{&PreparedTestFacts::known, &PreparedTestFacts::trained};
 
   const Workspace& space_;
   const data::Team& team_;
@@ -816,6 +499,8 @@ class Assembly {
   bool is_home_;  ///< Whether this worker writes the files that are not divided by rows.
   /// Whether all rows are in one matrix in memory, whose transpose then gives the items.
   bool transposes_ = team_.size() == 1 && !space_.is_spilling();
+  /// Whether the interactions go straight from the buckets of users to those of items.
+  bool deals_items_ = team_.size() == 1 && !transposes_;
   Built& result_;
   Inputs& inputs_;
   Selection& selection_;
@@ -828,7 +513,8 @@ class Assembly {
   std::vector<RowSet> sets_;  ///< The training set comes first.
   GroupedEntries by_user_;
   RawRatings other_input_;
-  KeyCounts item_counts_;  ///< The number of interactions of each item on all workers, before duplicates are merged.
+  KeyCounts
+      item_counts_;  ///< With `deals_items_`, the number of interactions of each item before duplicates are merged.
   std::optional<RowOwners> item_owners_;
   /// With several workers, `first_values_` buffers the first interaction values for the summary, and `merged_` buffers
   /// the records of merged duplicates. Both can be used only once the number of interactions on the preceding workers

@@ -79,6 +79,13 @@ void EntryColumns::put(EntryIndex first, Triples entries) {
   times.put(first, std::move(entries.times));
 }
 
+void EntryColumns::expect_growth(double progress) {
+  users.expect_growth(progress);
+  items.expect_growth(progress);
+  values.expect_growth(progress);
+  times.expect_growth(progress);
+}
+
 void EntryColumns::write(EntryIndex first, const EntrySpans& entries) {
   users.write(first, entries.users);
   items.write(first, entries.items);

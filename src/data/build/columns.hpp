@@ -63,8 +63,18 @@ class Column {
     }
     if (memory_.empty() && space_->is_spilling()) return file_.write_at(first * sizeof(T), std::as_bytes(numbers));
     if (end > memory_.capacity()) reserve_large(memory_, std::max(end, 2 * memory_.size()));
+    if (first == memory_.size()) return memory_.append_range(numbers);
     if (end > memory_.size()) memory_.resize(end);
     std::ranges::copy(numbers, memory_.data() + first);
+  }
+  /// Reserves the memory for a column that has reached the fraction `progress` of its size, as far as the budget
+  /// allows.
+  void expect_growth(double progress) {
+    constexpr double kMargin = 1.125;
+    const double most = static_cast<double>(space_->budget().memory_bytes / 8 / sizeof(T));
+    const double count = static_cast<double>(memory_.size()) / std::max(progress, 1e-4);
+    if (count > static_cast<double>(memory_.capacity()))
+      reserve_large(memory_, static_cast<std::size_t>(std::min(kMargin * count, most)));
   }
   /// Works like `write`, but avoids the copy if `numbers` becomes the whole column in memory.
   void put(EntryIndex first, std::vector<T> numbers) {
@@ -147,7 +157,8 @@ struct EntryColumns {
 
   void append(Triples entries);
   void append(EntryColumns more, const Workspace& space);
-  /// The next five functions apply that of `Column` to each column, and leave `size` unchanged.
+  /// The next six functions apply that of `Column` to each column, and leave `size` unchanged.
+  void expect_growth(double progress);
   void write(EntryIndex first, const EntrySpans& entries);
   void put(EntryIndex first, Triples entries);
   [[nodiscard]] Triples read(EntryIndex begin, EntryIndex end) const;

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <bit>
 #include <mutex>
 #include <utility>
 
@@ -43,9 +44,10 @@ constexpr std::uint32_t kSmallId = std::uint32_t{1} << 26;
 
 }  // namespace
 
-IdRanks IdRanks::all_below(RowIndex count) {
+IdRanks IdRanks::of_range(RowRange ids) {
   IdRanks ranks;
-  ranks.size_ = count;
+  ranks.first_ = ids.begin;
+  ranks.size_ = ids.size();
   return ranks;
 }
 
@@ -76,14 +78,15 @@ IdRanks IdRanks::of(std::span<const std::uint32_t> ids, ThreadPool& pool) {
   ranks.before_.resize(ranks.words_.size());
   for (std::size_t word = 0; word < ranks.words_.size(); ++word) {
     ranks.before_[word] = ranks.size_;
-    ranks.size_ += static_cast<RowIndex>(std::popcount(ranks.words_[word]));
+    ranks.size_ += count_bits(ranks.words_[word]);
   }
   return ranks;
 }
 
 IdRanks IdRanks::of_ascending(std::vector<std::uint32_t> ids, ThreadPool& pool) {
   const auto count = static_cast<RowIndex>(ids.size());
-  if (ids.empty() || ids.back() == count - 1) return all_below(count);
+  if (ids.empty()) return {};
+  if (ids.back() - ids.front() == count - 1) return of_range({ids.front(), ids.front() + count});
   if (are_dense(ids.back(), count)) return of(ids, pool);
   IdRanks ranks;
   ranks.form_ = Form::kSorted;
@@ -102,7 +105,7 @@ std::vector<std::uint32_t> IdRanks::ids() const {
   std::vector<std::uint32_t> result;
   result.reserve(size_);
   if (form_ == Form::kAll) {
-    for (std::uint32_t id = 0; id < size_; ++id) result.push_back(id);
+    for (RowIndex rank = 0; rank < size_; ++rank) result.push_back(first_ + rank);
     return result;
   }
   for (std::size_t word = 0; word < words_.size(); ++word) {

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <algorithm>
-#include <bit>
 #include <cstdint>
 #include <span>
 #include <vector>
@@ -29,32 +28,41 @@ class IdRanks {
   [[nodiscard]] static IdRanks of(std::span<const std::uint32_t> ids, ThreadPool& pool);
   /// The same for ids that are distinct and ascend, without a copy of them.
   [[nodiscard]] static IdRanks of_ascending(std::vector<std::uint32_t> ids, ThreadPool& pool);
+  /// Returns the set of all ids in a range, which takes no memory.
+  [[nodiscard]] static IdRanks of_range(RowRange ids);
   /// All of 0..count-1: a place is the id itself.
-  [[nodiscard]] static IdRanks all_below(RowIndex count);
+  [[nodiscard]] static IdRanks all_below(RowIndex count) { return of_range({0, count}); }
   /// What a set of ids up to `largest` may take, however few they are.
   [[nodiscard]] static std::uint64_t most_bytes_of_bits(std::uint32_t largest) noexcept;
 
   [[nodiscard]] RowIndex size() const noexcept { return size_; }
-  [[nodiscard]] bool are_ids_ranks() const noexcept { return form_ == Form::kAll; }
+  [[nodiscard]] bool are_ids_ranks() const noexcept { return form_ == Form::kAll && first_ == 0; }
   /// The place of `id` in ascending order, kNoRow if it is not in the set.
-  [[nodiscard]] RowIndex rank(std::uint32_t id) const noexcept {
-    if (form_ == Form::kAll) return id < size_ ? id : kNoRow;
+  [[nodiscard, gnu::always_inline]] RowIndex rank(std::uint32_t id) const noexcept {
+    if (form_ == Form::kAll) return id - first_ < size_ ? id - first_ : kNoRow;
     if (form_ == Form::kSorted) return sorted_rank(id);
     const std::size_t word = id / 64;
     if (word >= words_.size()) return kNoRow;
     const std::uint64_t bit = std::uint64_t{1} << (id % 64);
     if ((words_[word] & bit) == 0) return kNoRow;
-    return before_[word] + static_cast<RowIndex>(std::popcount(words_[word] & (bit - 1)));
+    return before_[word] + count_bits(words_[word] & (bit - 1));
   }
   /// The ids in ascending order.
   [[nodiscard]] std::vector<std::uint32_t> ids() const;
 
  private:
   enum class Form : std::uint8_t { kAll, kBits, kSorted };
+  /// Works like `std::popcount`, which calls a library unless the program is compiled for newer processors only.
+  [[nodiscard]] static RowIndex count_bits(std::uint64_t bits) noexcept {
+    bits -= bits >> 1U & 0x5555555555555555U;
+    bits = (bits & 0x3333333333333333U) + (bits >> 2U & 0x3333333333333333U);
+    return static_cast<RowIndex>(((bits + (bits >> 4U)) & 0x0f0f0f0f0f0f0f0fU) * 0x0101010101010101U >> 56U);
+  }
   [[nodiscard]] RowIndex sorted_rank(std::uint32_t id) const noexcept;
 
   Form form_ = Form::kAll;
   RowIndex size_ = 0;
+  std::uint32_t first_ = 0;            // kAll: the smallest id
   std::vector<std::uint64_t> words_;   // kBits: bit id % 64 of word id / 64
   std::vector<RowIndex> before_;       // kBits: ids in earlier words
   std::vector<std::uint32_t> sorted_;  // kSorted

@@ -3,8 +3,6 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <functional>
-#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -33,20 +31,15 @@ class LabelColumn {
 
   /// Adds a label. It can be read after the next `flush`.
   void append(std::string_view label);
-  void append(const LabelBlock& block);
   void flush();
+  void expect_growth(double progress) {
+    offsets_.expect_growth(progress);
+    text_.expect_growth(progress);
+  }
   void settle() {
     offsets_.settle();
     text_.settle();
   }
-  /// The place in this column where the labels copied from another column start, as a label position and a byte offset.
-  struct Origin {
-    std::uint64_t label = 0;
-    std::uint64_t byte = 0;
-  };
-  /// Writes `block`, which starts at label `first` of another column, to its position relative to `origin`. Blocks may
-  /// arrive in any order. Do not mix this with `append`.
-  void write_block_at(Origin origin, std::uint64_t first, LabelBlock block);
 
   [[nodiscard]] std::uint64_t size() const noexcept { return size_; }
   [[nodiscard]] std::uint64_t text_bytes() const noexcept { return text_bytes_; }
@@ -55,21 +48,14 @@ class LabelColumn {
   [[nodiscard]] LabelBlock read(std::uint64_t begin, std::uint64_t end) const;
   [[nodiscard]] std::string at(std::uint64_t position) const { return std::string(read(position, position + 1)[0]); }
 
-  /// Calls `visit(first, block)` for consecutive blocks that cover `share` of the labels, by default all of them.
+  /// Calls `visit(position, label)` for each label, in order.
   template <class Visit>
-  void for_each_block(const Visit& visit, data::Share share = {}) const {
+  void for_each(const Visit& visit) const {
     const std::uint64_t step = labels_per_block(kBufferBytes);
-    const std::uint64_t end = share.end(size_);
-    for (std::uint64_t begin = share.begin(size_); begin < end; begin += step)
-      visit(begin, read(begin, std::min(end, begin + step)));
-  }
-  /// Calls `visit(position, label)` for each label in `share`, in order.
-  template <class Visit>
-  void for_each(const Visit& visit, data::Share share = {}) const {
-    const auto visit_block = [&visit](std::uint64_t first, const LabelBlock& block) {
+    for (std::uint64_t first = 0; first < size_; first += step) {
+      const LabelBlock block = read(first, std::min(size_, first + step));
       for (std::size_t k = 0; k < block.size(); ++k) visit(static_cast<std::uint32_t>(first + k), block[k]);
-    };
-    for_each_block(visit_block, share);
+    }
   }
 
  private:
@@ -86,13 +72,16 @@ class LabelColumn {
 /// the block that it read last, so lookups are fastest in ascending order.
 class LabelFinder {
  public:
-  explicit LabelFinder(const LabelColumn& labels);
-  [[nodiscard]] std::optional<std::uint32_t> find(std::string_view label);
+  /// The labels have consecutive numbers from `first` on.
+  LabelFinder(const LabelColumn& labels, std::uint32_t first);
+  /// Returns the number of a label, or `kNoRow` if the column does not have it.
+  [[nodiscard]] std::uint32_t find(std::string_view label);
 
  private:
   static constexpr std::uint64_t kBlockLabels = 256;
 
   const LabelColumn* labels_;
+  std::uint32_t first_;
   std::vector<std::string> firsts_;
   std::uint64_t begin_ = 0;  // The position of `block_` in the column.
   std::size_t next_ = 0;     // The index in `block_` after the label that was found last.
@@ -100,35 +89,42 @@ class LabelFinder {
 };
 
 /// An external merge sort for labels. They get provisional numbers from a hash table. When the table is full, it
-/// becomes a sorted run and is cleared. Merging the runs gives each label its rank in sorted order.
+/// becomes a run and is cleared. Merging the runs gives each label its rank in sorted order.
 class LabelSorter {
  public:
-  explicit LabelSorter(const Workspace& space) : space_(&space), labels_(space), places_(space), ranks_(space) {}
+  /// Without `sorts_runs`, the caller must find the ranks, with `take_runs` and `set_ranks` instead of `merge`.
+  explicit LabelSorter(const Workspace& space, bool sorts_runs = true)
+      : space_(&space), sorts_runs_(sorts_runs), labels_(space), places_(space), ranks_(space) {}
 
   /// Returns the table of the current run. Several threads may insert into it, but not during `end_run`.
   [[nodiscard]] data::LabelTable& table() noexcept { return table_; }
   [[nodiscard]] std::size_t current_run() const noexcept { return runs_.size(); }
   void end_run(ThreadPool& pool);
-  /// Adds a run of sorted labels that have no provisional numbers.
-  void add_run(const LabelBlock& block);
-  /// Records that `count` interactions, starting at position `first` of the column, got their numbers from the table of
-  /// `run`. By default they follow the interactions of the previous call.
-  void add_entries(std::size_t run, EntryIndex count, std::optional<EntryIndex> first = {});
+  /// Adds a run of labels that bypass the table, and whose provisional numbers are their positions in `labels`. This
+  /// cannot be used with `sorts_runs`. `progress` is the fraction of all labels that has then been added.
+  void add_run(std::span<const std::string_view> labels, double progress);
+  /// Records that the next `count` interactions of the column got their numbers from `run`.
+  void add_entries(std::size_t run, EntryIndex count);
 
-  /// Returns the provisional numbers of `labels`, which belong to the interactions from position `first` on, and ends
-  /// the run if its table is full.
-  [[nodiscard]] std::vector<std::uint32_t> insert(EntryIndex first, std::span<const std::string_view> labels);
+  /// Returns the provisional numbers of `labels`, which belong to the next interactions, and ends the run if its table
+  /// is full.
+  [[nodiscard]] std::vector<std::uint32_t> insert(std::span<const std::string_view> labels);
 
+  /// Ends the last run, and returns the labels of all runs.
+  [[nodiscard]] LabelColumn take_runs();
+  /// Sets the rank of each label that `take_runs` has returned.
+  void set_ranks(Column<std::uint32_t> ranks) { ranks_ = std::move(ranks); }
   /// Ends the last run, and returns the distinct labels in ascending byte order.
   [[nodiscard]] LabelColumn merge();
-  /// Replaces the provisional numbers in `column` with the ranks of their labels. Call this only after `merge`.
+  /// Replaces the provisional numbers in `column` with the ranks of their labels. Call this only after `merge` or
+  /// `set_ranks`.
   void renumber(Column<std::uint32_t>& column);
 
  private:
   struct Run {
     std::uint64_t first_label;  ///< An index into `labels_` and `ranks_`.
     std::uint64_t end_label;
-    std::uint64_t first_number;  ///< An index into `places_`.
+    std::uint64_t first_number;  ///< An index into `places_`. A run of `add_run` has no numbers.
     std::uint64_t end_number;
   };
   struct Range {
@@ -139,6 +135,7 @@ class LabelSorter {
   class Cursor;
 
   const Workspace* space_;
+  bool sorts_runs_;
   data::LabelTable table_;
   std::vector<Run> runs_;
   std::vector<Range> ranges_;
@@ -146,14 +143,5 @@ class LabelSorter {
   Column<std::uint32_t> places_;  ///< For each provisional number, the position of its label in the run.
   Column<std::uint32_t> ranks_;   ///< For each label in `labels_`, its rank among the distinct labels.
 };
-
-/// Sorts `labels` and keeps one of each. Returns the new position of each old label.
-[[nodiscard]] std::vector<std::uint32_t> sort_labels(LabelColumn& labels, const Workspace& space);
-
-/// Returns the sorted union of the labels of all workers. `own` must be sorted. All workers must call this together.
-[[nodiscard]] LabelColumn unite_labels(const LabelColumn& own, const Workspace& space);
-
-/// Returns the position in `all` of each label of `own`. Both must be sorted, and `all` must contain `own`.
-[[nodiscard]] std::vector<std::uint32_t> locate_labels(const LabelColumn& all, const LabelColumn& own);
 
 }  // namespace concerto::builder

@@ -1,8 +1,11 @@
-// The input of the builder: interactions with the ids of their file, divided among the workers by user.
+// The input of the builder: interactions with the ids of their file. In a team, a worker has the interactions that it
+// parsed until a step needs all those of a user together. It has the labels of only the ids that it owns.
 #pragma once
 
+#include <array>
 #include <filesystem>
 #include <string>
+#include <vector>
 
 #include "data/build/exchange.hpp"
 #include "data/pair_hash.hpp"
@@ -11,7 +14,7 @@
 namespace concerto::builder {
 
 struct Lines {
-  /// Takes over lines that are in memory. In a team, they must be those of this worker's users.
+  /// Takes over lines that are in memory. In a team, only the first worker may have interactions and labels.
   Lines(RawRatings raw, const Workspace& space);
   /// Moves the lines of a single process into a `RawRatings`.
   [[nodiscard]] RawRatings release() &&;
@@ -20,20 +23,35 @@ struct Lines {
   [[nodiscard]] const IdColumn& column(Side side) const noexcept {
     return side == Side::kUsers ? metadata.users : metadata.items;
   }
-  [[nodiscard]] LabelColumn& labels(Side side) noexcept { return side == Side::kUsers ? user_labels : item_labels; }
-  [[nodiscard]] const LabelColumn& labels(Side side) const noexcept {
-    return side == Side::kUsers ? user_labels : item_labels;
-  }
-  /// Returns the id that a number in `entries` stands for.
-  [[nodiscard]] std::string id_text(Side side, std::uint32_t value) const;
-  [[nodiscard]] data::ColumnHashes hashes(Side side) const;
+  /// Returns the sorted labels that this worker owns, which are the equivalent of `IdColumn::labels`.
+  [[nodiscard]] LabelColumn& labels(Side side) noexcept { return own_labels[side == Side::kUsers ? 0 : 1]; }
+  [[nodiscard]] const LabelColumn& labels(Side side) const noexcept { return own_labels[side == Side::kUsers ? 0 : 1]; }
+  [[nodiscard]] IdBorders& borders(Side side) noexcept { return id_borders[side == Side::kUsers ? 0 : 1]; }
+  [[nodiscard]] const IdBorders& borders(Side side) const noexcept { return id_borders[side == Side::kUsers ? 0 : 1]; }
+  /// Returns the numbers that stand for `labels(side)` in the interactions.
+  [[nodiscard]] RowRange label_numbers(Side side) const;
 
-  RawRatings metadata;      ///< Everything except the interactions and the labels.
-  EntryColumns entries;     ///< All interactions of this worker's users.
-  LabelColumn user_labels;  ///< The equivalent of `IdColumn::labels`, for this worker's users only.
-  LabelColumn item_labels;  ///< The labels of all items, on every worker.
+  // All workers must call the remaining functions together.
+
+  /// Returns the ids that some numbers in the interactions stand for. It is fastest for ascending numbers.
+  [[nodiscard]] std::vector<std::string> id_texts(Side side, const std::vector<std::uint32_t>& numbers) const;
+  [[nodiscard]] std::string id_text(Side side, std::uint32_t number) const { return id_texts(side, {number}).front(); }
+  /// Returns the number of each label, or `kNoRow` if the file does not have it.
+  [[nodiscard]] std::vector<std::uint32_t> find_labels(Side side, const std::vector<std::string>& wanted) const;
+  /// Returns the ids that `some` interactions of this file name, for `hashes` and `NamedIds::rows_in`.
+  [[nodiscard]] NamedIds named_in(const EntryColumns& some, Side side) const;
+  [[nodiscard]] data::ColumnHashes hashes(Side side, const NamedIds& named) const;
+  /// Returns this worker's own ids among those that occur in the file, and perhaps further labels.
+  [[nodiscard]] IdRanks own_ids(Side side) const;
+  /// Moves `some` interactions of this file to the owners of their users.
+  void send_to_user_owners(EntryColumns& some) const { send_to_owners(some, Side::kUsers, id_borders[0], *workspace); }
+
+  const Workspace* workspace;
+  RawRatings metadata;  ///< Everything except the interactions and the labels.
+  EntryColumns entries;
+  std::array<LabelColumn, 2> own_labels;
+  std::array<IdBorders, 2> id_borders{};
   IdMemory tables{};
-  IdBorders borders{};    ///< How the users are divided among the workers.
   EntryIndex parsed = 0;  ///< The number of interactions that this worker parsed from its share of the input.
 };
 
@@ -51,7 +69,7 @@ struct Lines {
 /// Reads lines that need no parsing, of which `source` is this worker's share.
 [[nodiscard]] Lines read_lines(const prepared::StoredLines& source, Workspace& space);
 
-/// Returns held-out lines that every worker has read in full. Only the first worker keeps the interactions.
+/// Returns the lines that the first worker passes. Those of the other workers are ignored.
 [[nodiscard]] Lines lines_of_first_worker(RawRatings raw, const Workspace& space);
 
 /// Appends `more`, whose interactions may be on any worker, as if one file had all. Ids are the same if their texts
@@ -60,6 +78,6 @@ struct Lines {
 void append_lines(Lines& file, Lines more, Workspace& space);
 
 /// Returns whether a user-item pair occurs more than once on any worker.
-[[nodiscard]] bool has_repeats(EntryColumns& entries, const Workspace& space);
+[[nodiscard]] bool has_repeats(Lines& file);
 
 }  // namespace concerto::builder

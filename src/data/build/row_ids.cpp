@@ -2,14 +2,13 @@
 #include "data/build/row_ids.hpp"
 
 #include <algorithm>
-#include <numeric>
 #include <utility>
 
 #include <fmt/format.h>
 
-#include "base/random/rng.hpp"
 #include "base/system/pages.hpp"
 #include "data/build/buckets.hpp"
+#include "data/build/row_permutation.hpp"
 #include "data/id_image.hpp"
 #include "table/text/ids.hpp"
 
@@ -98,13 +97,6 @@ class LabelRows {
   RowIndex next_ = 0;
 };
 
-IdRanks ranks_of_range(RowRange range, ThreadPool& pool) {
-  if (range.begin == 0) return IdRanks::all_below(range.end);
-  std::vector<std::uint32_t> ids(range.size());
-  std::iota(ids.begin(), ids.end(), range.begin);
-  return IdRanks::of_ascending(std::move(ids), pool);
-}
-
 }  // namespace
 
 bool is_implausible_row_count(std::uint64_t count, EntryIndex entries) noexcept {
@@ -117,42 +109,40 @@ RowIds::RowIds(Side side, const Lines& file, const EntryColumns& training, const
     : side_(side),
       file_(&file),
       space_(&space),
-      owners_(space.partition_team(side)),
-      borders_(side == Side::kUsers ? file.borders : IdBorders()),
+      team_(space.team()),
+      named_(file.named_in(training, side)),
       first_(file.column(side).first_index.value_or(0)) {
   if (space.is_limited()) release_freed_memory();
   const IdColumnSettings role = id_column_settings(side, file.metadata, options);
-  std::vector<std::uint32_t> ids = distinct_ids(training, side, space, space.replica_team(side));
-  used_ = static_cast<RowIndex>(owners_.sum(ids.size()));
-  const EntryIndex entries = space.team().sum(training.size);
-  const std::uint32_t smallest = owners_.min(ids.empty() ? kNoRow : ids.front());
-  const std::uint32_t largest = owners_.max(ids.empty() ? 0 : ids.back());
+  std::vector<std::uint32_t> ids = team_.size() == 1 ? distinct_ids(training, side, space) : named_.own_ids();
+  std::uint64_t used = ids.size();
+  EntryIndex entries = training.size;
+  team_.add_up({&used, &entries});
+  used_ = static_cast<RowIndex>(used);
   size_ = used_;
   if (file.column(side).is_label) {
     check_labels_allowed(role);
   } else {
+    const std::uint32_t smallest = team_.min(ids.empty() ? kNoRow : ids.front());
+    const std::uint32_t largest = team_.max(ids.empty() ? 0 : ids.back());
     const std::optional<RowIndex> indices = count_of_indices(smallest, largest, used_, entries, role);
     kind_ = indices ? IdKind::kIndex : IdKind::kInteger;
     size_ = indices.value_or(used_);
   }
   lookup_.ranks = IdRanks::of_ascending(std::move(ids), space.pool());
   if (kind_ == IdKind::kIndex)
-    used_indices_ =
-        std::exchange(lookup_.ranks, ranks_of_range(borders_.id_range_of(owners_.index(), size_), space.pool()));
+    used_indices_ = std::exchange(lookup_.ranks, IdRanks::of_range(file.borders(side).range_of(team_.index(), size_)));
   if (space.is_limited()) release_freed_memory();
-  lookup_.rows = random_permutation(size_, kRowOrderSeed, role.stream);
-  if (owners_.size() == 1) return;
-  const auto first = lookup_.rows.begin() + static_cast<std::ptrdiff_t>(owners_.sum_before(lookup_.ranks.size()));
-  lookup_.rows = std::vector(first, first + lookup_.ranks.size());
+  lookup_.rows = own_row_permutation(lookup_.ranks.size(), role.stream, team_);
 }
 
 std::string RowIds::text(RowIndex row) const {
   const auto rank = static_cast<std::size_t>(std::ranges::find(lookup_.rows, row) - lookup_.rows.begin());
-  return std::ranges::max(
-      owners_.gather(rank < lookup_.rows.size() ? file_->id_text(side_, lookup_.ranks.ids()[rank]) : ""));
+  return file_->id_text(side_, team_.min(rank < lookup_.rows.size() ? lookup_.ranks.ids()[rank] : kNoRow));
 }
 
 std::vector<RowIds::FoundId> RowIds::find(const std::vector<std::string>& ids, LabelFinder& finder) const {
+  const IdBorders& borders = file_->borders(side_);
   const auto of_number = [this](std::uint32_t id) { return FoundId{lookup_.row(id), is_used(id) ? 1U : 0U}; };
   if (kind_ != IdKind::kLabel) {
     std::vector<std::uint32_t> numbers;
@@ -161,10 +151,10 @@ std::vector<RowIds::FoundId> RowIds::find(const std::vector<std::string>& ids, L
       const bool fits = number && *number >= first_ && *number - first_ < kNoRow;
       numbers.push_back(fits ? static_cast<std::uint32_t>(*number - first_) : kNoRow);
     }
-    return ask_owners(numbers, borders_, owners_, of_number);
+    return ask_owners(numbers, borders, team_, of_number);
   }
-  const auto of_label = [&](const std::string& id) { return of_number(finder.find(id).value_or(kNoRow)); };
-  std::vector<FoundId> found = ask_owners(ids, borders_, owners_, of_label);
+  const auto of_label = [&](const std::string& id) { return of_number(finder.find(id)); };
+  std::vector<FoundId> found = ask_owners(ids, borders, team_, of_label);
   std::vector<std::string> spellings;
   std::vector<std::size_t> spelled;
   for (std::size_t k = 0; k < ids.size(); ++k) {
@@ -176,7 +166,7 @@ std::vector<RowIds::FoundId> RowIds::find(const std::vector<std::string>& ids, L
       return std::nullopt;
     });
   }
-  const std::vector<FoundId> others = ask_owners(spellings, borders_, owners_, of_label);
+  const std::vector<FoundId> others = ask_owners(spellings, borders, team_, of_label);
   for (std::size_t k = 0; k < others.size(); ++k) {
     if (found[spelled[k]].row == kNoRow) found[spelled[k]] = others[k];
   }
@@ -186,18 +176,17 @@ std::vector<RowIds::FoundId> RowIds::find(const std::vector<std::string>& ids, L
 FoundIds RowIds::look_up(const Lines& other) const {
   const IdColumn& column = other.column(side_);
   const LabelColumn& labels = other.labels(side_);
-  std::vector<std::uint32_t> numbers;
-  if (!column.is_label) numbers = distinct_ids(other.entries, side_, *space_, space_->replica_team(side_));
+  RowLookup lookup{other.own_ids(side_), {}};
+  const std::vector<std::uint32_t> numbers = column.is_label ? std::vector<std::uint32_t>() : lookup.ranks.ids();
   // If both files hold matrix indices, use the training file's first index (0 or 1), so that their rows correspond even
   // if they count from different bases. `IdColumn::first_index_in` does the same.
   const std::uint64_t first = column.first_index && kind_ == IdKind::kIndex ? first_ : column.first_index.value_or(0);
-  const std::uint64_t count = column.is_label ? labels.size() : numbers.size();
+  const std::uint64_t count = lookup.ranks.size();
   const std::uint64_t step = labels.labels_per_block(2 * space_->message_size());
-  LabelFinder finder(file_->labels(side_));
-  RowLookup lookup;
+  LabelFinder finder(file_->labels(side_), file_->label_numbers(side_).begin);
   lookup.rows.reserve(count);
   std::uint64_t unknown = 0;
-  for (std::uint64_t left = owners_.max((count + step - 1) / step); left > 0; --left) {
+  for (std::uint64_t left = team_.max((count + step - 1) / step); left > 0; --left) {
     space_->throw_if_stopped();
     const std::uint64_t begin = lookup.rows.size();
     std::vector<std::string> ids(std::min(step, count - begin));
@@ -209,9 +198,7 @@ FoundIds RowIds::look_up(const Lines& other) const {
       unknown += 1 - found.is_used;
     }
   }
-  lookup.ranks = column.is_label ? IdRanks::all_below(static_cast<RowIndex>(count))
-                                 : IdRanks::of_ascending(std::move(numbers), space_->pool());
-  return {std::move(lookup), {owners_.sum(count), owners_.sum(unknown)}};
+  return {std::move(lookup), {team_.sum(count), team_.sum(unknown)}};
 }
 
 void RowIds::write_section(std::size_t section, const prepared::IdSink& write) const {
@@ -226,24 +213,25 @@ void RowIds::write_section(std::size_t section, const prepared::IdSink& write) c
   };
   const auto put_word = [&](std::uint64_t word) { put(std::span(&word, 1)); };
   const auto for_each_label = [this](const auto& visit) {
+    const std::uint32_t first = file_->label_numbers(side_).begin;
     file_->labels(side_).for_each([&](std::uint32_t place, std::string_view label) {
-      if (lookup_.ranks.rank(place) != kNoRow) visit(label);
+      if (lookup_.ranks.rank(first + place) != kNoRow) visit(label);
     });
   };
   const id_image::ImageEnvelope frame =
       id_image::make_image_envelope(kind_, size(), kind_ == IdKind::kIndex ? first_ : 0);
   if (section == 0) {
-    if (owners_.index() == 0) write(frame.head);
+    if (team_.index() == 0) write(frame.head);
     write(std::as_bytes(std::span(lookup_.rows)));
   } else if (section == 2) {
     for_each_label(put);
-    if (owners_.index() + 1 == owners_.size()) put(frame.tail);
+    if (team_.index() + 1 == team_.size()) put(frame.tail);
   } else if (kind_ == IdKind::kInteger) {
     for (const std::uint32_t id : lookup_.ranks.ids()) put_word(std::uint64_t{id} + first_);
   } else if (kind_ == IdKind::kLabel) {
     std::uint64_t end = 0;
-    if (owners_.size() > 1) for_each_label([&](std::string_view label) { end += label.size(); });
-    end = owners_.sum_before(end);
+    if (team_.size() > 1) for_each_label([&](std::string_view label) { end += label.size(); });
+    end = team_.sum_before(end);
     for_each_label([&](std::string_view label) { put_word(end += label.size()); });
   }
   if (!buffer.empty()) write(buffer);
@@ -277,7 +265,7 @@ RowLookup look_up(const IdColumn& column, const IdMap& map, ThreadPool& pool) {
 FoundIds look_up(const Lines& file, Side side, const IdMap& map, const Workspace& space) {
   constexpr std::uint32_t kIdsBetweenDrops = 1U << 19U;
   IdColumn column = file.column(side);
-  if (!column.is_label) column.values = distinct_ids(file.entries, side, space, {});
+  if (!column.is_label) column.values = distinct_ids(file.entries, side, space);
   RowLookup lookup = look_up(column, map, space.pool());
   const auto drop_pages = [&] {  // A map that stays in its file would otherwise become resident.
     if (space.is_spilling()) map.stream([](RowRange) {});

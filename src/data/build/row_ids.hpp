@@ -23,15 +23,15 @@ namespace concerto::builder {
 }
 
 /// The result of looking up the ids of another file, such as a test file, in the training data. `lookup` maps the ids
-/// that this worker holds to training rows.
+/// that this worker owns to training rows.
 struct FoundIds {
   RowLookup lookup;
   IdMatch match;  ///< The match counts for the whole file.
 };
 
 /// Assigns the rows of the training data's users or items. It plays the role of an `IdMap`, but its string ids may be
-/// on disk. All workers of a team must call the constructor and `look_up` together. Each worker holds only its own
-/// users, so for users this also applies to the other functions, except for the inline accessors.
+/// on disk. Each worker holds only the ids that it owns, so all workers must call each function together, except
+/// for the inline accessors.
 class RowIds {
  public:
   /// Decides whether the ids are indices, other integers or labels, and gives rows to those in `training`, the training
@@ -42,19 +42,21 @@ class RowIds {
   /// Returns the number of rows across all workers. `used` counts only those with interactions.
   [[nodiscard]] RowIndex size() const noexcept { return size_; }
   [[nodiscard]] RowIndex used() const noexcept { return used_; }
-  /// Returns the mapping from the ids in this worker's interactions to rows. `is_used` takes the same ids.
+  /// Returns the mapping from this worker's own ids to rows. `is_used` takes the same ids.
   [[nodiscard]] const RowLookup& lookup() const noexcept { return lookup_; }
   [[nodiscard]] bool is_used(std::uint32_t id) const noexcept {
     return (used_indices_ ? *used_indices_ : lookup_.ranks).rank(id) != kNoRow;
   }
+  /// Returns the result of `Lines::named_in` for the training interactions. Call this only once.
+  [[nodiscard]] NamedIds take_named() noexcept { return std::move(named_); }
   /// Returns the id of a row, for error messages. Takes linear time.
   [[nodiscard]] std::string text(RowIndex row) const;
 
   /// Finds the rows of the ids in another file, as `concerto::look_up` does.
   [[nodiscard]] FoundIds look_up(const Lines& other) const;
 
-  /// The number of sections in a stored id map. For users, each section is the concatenation of what `write_section`
-  /// produces on all workers, in worker order. For items, each worker produces the whole section.
+  /// The number of sections in a stored id map. Each is the concatenation of what `write_section` produces on all
+  /// workers, in worker order.
   static constexpr std::size_t kSections = 3;
   void write_section(std::size_t section, const prepared::IdSink& write) const;
   /// Builds the id map of a single process in memory. All ids count as used.
@@ -70,8 +72,8 @@ class RowIds {
   Side side_;
   const Lines* file_;
   const Workspace* space_;
-  data::Team owners_;
-  IdBorders borders_;
+  data::Team team_;
+  NamedIds named_;
   std::uint32_t first_;  ///< The value to add to a number in the file's column to get the original id.
   IdKind kind_ = IdKind::kLabel;
   RowLookup lookup_;

@@ -1,5 +1,6 @@
 // See selection.hpp. The steps are collected and applied together, one batch at a time, until one of them needs a
-// result from all interactions. Interactions are grouped by user only if a step depends on a user's other interactions.
+// result from all interactions. Interactions are sent to the owners of their users, and grouped by user, only if a step
+// depends on a user's other interactions.
 #include "data/build/selection.hpp"
 
 #include <algorithm>
@@ -7,6 +8,7 @@
 #include <functional>
 #include <limits>
 #include <mutex>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -146,7 +148,9 @@ class Selector {
 
   void drop_rare_items() {
     if (options_.min_item_entries <= 1) return;
-    item_ranks_ = IdRanks::of_ascending(distinct_ids(kept_, Side::kItems, space_, team_), space_.pool());
+    file_.send_to_user_owners(kept_);
+    const NamedIds items(kept_, Side::kItems, file_.borders(Side::kItems), space_);
+    item_ranks_ = items.ranks();
     audiences_.resize(item_ranks_.size());
     std::mutex adding;
     add_step(true, [&](Batch& batch) {
@@ -162,7 +166,7 @@ class Selector {
       for (const std::uint64_t pair : pairs) ++audiences_[pair >> 32U];
     });
     run_steps(kept_);
-    team_.reduce(std::span(audiences_));
+    items.add_up(audiences_);
     add_step(false, [this](Batch& batch) {
       for (std::size_t i = 0; i < batch.parts.size(); ++i) {
         if (audiences_[item_ranks_.rank(batch.lines.items.values[i])] >= options_.min_item_entries) continue;
@@ -230,8 +234,8 @@ class Selector {
   }
 
   [[nodiscard]] Selection finish() && {
-    for (const auto count : kFilterCounts) counts_.*count = team_.sum(counts_.*count);
-    counts_.held_out = team_.sum(result_.test.size + result_.validation.size);
+    counts_.held_out = result_.test.size + result_.validation.size;
+    std::apply([this](auto... count) { team_.add_up({&counts_.held_out, &(counts_.*count)...}); }, kFilterCounts);
     return std::move(result_);
   }
 
@@ -266,13 +270,17 @@ class Selector {
   void run_steps(EntryColumns& set) {
     if (steps_.empty()) return;
     EntryColumns all = std::exchange(set, EntryColumns(space_));
+    if (needs_users_) file_.send_to_user_owners(all);
+    std::array<NamedIds, 2> named;
+    if (needs_hashes_) named = {file_.named_in(all, Side::kUsers), file_.named_in(all, Side::kItems)};
     std::optional<Buckets> users;
     if (std::exchange(needs_users_, false)) {
       users = bucket_by_user(all, space_);
       all.clear();
       if (space_.is_spilling()) release_freed_memory();
     }
-    if (std::exchange(needs_hashes_, false)) hashes_.emplace(file_.hashes(Side::kUsers), file_.hashes(Side::kItems));
+    if (std::exchange(needs_hashes_, false))
+      hashes_.emplace(file_.hashes(Side::kUsers, named[0]), file_.hashes(Side::kItems, named[1]));
     if (users) {
       space_.run_ordered(users->size(), users->capacity(),
                          [&](std::size_t bucket, ThreadPool& pool) { return select(users->take(bucket), set, pool); });
@@ -330,7 +338,7 @@ class Selector {
   bool needs_hashes_ = false;
   std::optional<IdHashes> hashes_;
   IdRanks item_ranks_;
-  std::vector<std::uint32_t> audiences_;  ///< For each of `item_ranks_`, the number of its users.
+  std::vector<EntryIndex> audiences_;  ///< For each of `item_ranks_`, the number of its users.
 };
 
 Error all_values_dropped(const std::string& what, const DataSpec& options) {

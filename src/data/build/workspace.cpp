@@ -46,12 +46,17 @@ Workspace::Workspace(ThreadPool& pool, Budget budget, data::Team team)
   budget_.memory_bytes = team_.min(budget_.memory_bytes);
 }
 
-void Workspace::start_spilling() {
+void Workspace::start_spilling() const {
   if (!is_spilling_.exchange(true)) budget_.log.info("the data does not fit in memory, so it is spilled to disk");
 }
 
-void Workspace::make_room(EntryIndex entries, std::uint64_t bytes) {
+void Workspace::make_room(EntryIndex entries, std::uint64_t bytes) const {
   if (required_bytes({0, bytes}, entries) > budget_.memory_bytes) start_spilling();
+}
+
+void Workspace::make_room_together(EntryIndex entries) const {
+  make_room(entries, tables_.bytes + tables_.label_bytes + kLeastBatch * bytes_in_transit());
+  if (team_.any(is_spilling_)) start_spilling();
 }
 
 /// Returns the bytes needed to exchange interactions between workers, per interaction of a batch. A worker may receive
@@ -74,21 +79,19 @@ void Workspace::plan_memory(const IdMemory& tables, EntryIndex entries) {
   constexpr double kGoodPiece = 8192;
   constexpr std::uint64_t kBatchesOfMember = 4;
   tables_ = tables;
-  make_room(entries, tables.bytes + tables.label_bytes + kLeastBatch * bytes_in_transit());
-  if (!team_.any(is_spilling_)) return;
-  start_spilling();
-  entries = team_.sum(entries) / team_.size();
-  const EntryIndex least = std::max(kLeastBatch, batch_for_write_size(entries, kLeastPiece));
+  const EntryIndex mean = team_.sum(entries) / team_.size();
+  const EntryIndex least = std::max(kLeastBatch, batch_for_write_size(mean, kLeastPiece));
   const std::uint64_t needed = required_bytes(tables, least) + least * bytes_in_transit();
-  if (needed > budget_.memory_bytes)
-    throw MemoryShortage(fmt::format("about {} users and items", tables.ids), needed, tables.ids);
-  const std::uint64_t room = budget_.memory_bytes - required_bytes(tables, 0);
+  const std::uint64_t room = std::max(budget_.memory_bytes, needed) - required_bytes(tables, 0);
   const auto batch_for = [&](unsigned lanes) { return room / (lanes * kBytesOfEntry + bytes_in_transit()); };
-  EntryIndex best = std::max(kUsualBatch, batch_for_write_size(entries, kGoodPiece));
-  if (team_.size() > 1) best = std::clamp(entries / kBatchesOfMember, least, best);
+  EntryIndex best = std::max(kUsualBatch, batch_for_write_size(mean, kGoodPiece));
+  if (team_.size() > 1) best = std::clamp(mean / kBatchesOfMember, least, best);
   batch_ = budget_.batch_entries > 0 ? std::min(batch_for(1), budget_.batch_entries)
                                      : std::clamp(batch_for(std::min(threads_, kMostLanes)), least, best);
   most_entries_ = (room - batch_ * bytes_in_transit()) / kBytesOfEntry;
+  make_room_together(entries);
+  if (is_spilling_ && needed > budget_.memory_bytes)
+    throw MemoryShortage(fmt::format("about {} users and items", tables.ids), needed, tables.ids);
 }
 
 void Workspace::run_ordered(std::size_t count, EntryIndex entries,

@@ -24,16 +24,17 @@ namespace concerto::builder {
 /// The peak memory per id in bytes. While the ids are collected, each takes 12 bytes. Afterwards it takes 4 bytes each
 /// for its sorted position, its row and a temporary copy, and 2 each for its counts in the training and held-out sets.
 inline constexpr std::uint64_t kBytesOfId = 16;
+/// The most memory that a worker takes for other workers' rows while the rows are shuffled.
+inline constexpr std::uint64_t kBytesOfShuffling = std::uint64_t{16} << 20U;
 
 /// The number of user and item ids of a file, and the peak memory of the tables that are indexed by them.
 struct IdMemory {
   std::uint64_t ids = 0;
   std::uint64_t bytes = 0;
   std::uint64_t label_bytes = 0;  ///< The further memory for string ids as long as they are not spilled.
-  /// Returns the cost for a worker that holds `own` of `all` ids. Every worker generates the permutation of all rows,
-  /// which takes 4 bytes per row.
+  /// Returns the cost for a worker that holds `own` of `all` ids.
   [[nodiscard]] static IdMemory for_worker(std::uint64_t own, std::uint64_t all) noexcept {
-    return {own, own * kBytesOfId + (all - own) * sizeof(RowIndex)};
+    return {own, own * kBytesOfId + std::min((all - own) * sizeof(RowIndex), kBytesOfShuffling)};
   }
   IdMemory operator+(const IdMemory& more) const noexcept {
     return {ids + more.ids, bytes + more.bytes, label_bytes + more.label_bytes};
@@ -81,15 +82,13 @@ class Workspace {
   /// Whether the budget has been reached. Until then, columns live in memory, and all interactions are one batch.
   [[nodiscard]] bool is_spilling() const noexcept { return is_spilling_; }
   /// Starts spilling unless `entries` interactions can be built in memory beside `bytes` other bytes.
-  void make_room(EntryIndex entries, std::uint64_t bytes);
+  void make_room(EntryIndex entries, std::uint64_t bytes) const;
+  /// Starts spilling on all workers unless each has room for its `entries` interactions beside the tables of the last
+  /// call of `plan_memory`. All workers must call this together.
+  void make_room_together(EntryIndex entries) const;
 
   [[nodiscard]] ThreadPool& pool() const noexcept { return *pool_; }
   [[nodiscard]] const data::Team& team() const noexcept { return team_; }
-  /// `partition_team` returns the workers among which the ids of `side` are divided: the whole team for users, and a
-  /// team of one for items. `replica_team` returns the workers that hold identical ids: a team of one for users, and
-  /// the whole team for items.
-  [[nodiscard]] data::Team partition_team(Side side) const { return side == Side::kUsers ? team_ : data::Team(); }
-  [[nodiscard]] data::Team replica_team(Side side) const { return side == Side::kUsers ? data::Team() : team_; }
   /// Returns how many bytes of text a thread parses at a time.
   [[nodiscard]] std::size_t chunk_bytes() const noexcept { return chunk_bytes_; }
   /// Returns the number of interactions in a batch, according to the last call of `plan_memory`.
@@ -142,7 +141,7 @@ class Workspace {
  private:
   static constexpr EntryIndex kWholeBatch = EntryIndex{1} << 48U;
 
-  void start_spilling();
+  void start_spilling() const;
   [[nodiscard]] std::uint64_t bytes_in_transit() const noexcept;
   [[nodiscard]] std::uint64_t required_bytes(const IdMemory& tables, EntryIndex batch) const noexcept;
 
@@ -154,7 +153,7 @@ class Workspace {
   unsigned threads_;
   std::size_t chunk_bytes_;
   IdMemory tables_;
-  std::atomic<bool> is_spilling_;
+  mutable std::atomic<bool> is_spilling_;  ///< Any step may find that the budget is reached.
   static constexpr EntryIndex kLeastBatch = EntryIndex{1} << 15U;
   EntryIndex batch_ = kLeastBatch;
   EntryIndex most_entries_ = 1;  ///< The number of interactions that fit in memory across all concurrent batches.

@@ -79,9 +79,7 @@ void ValueCapping::report(const IdFormatter& id_text, BuildCounts& counts) const
   const std::vector<float> extremes = team_.gather(extreme_);
   const auto most = std::ranges::max_element(extremes, {}, [this](float value) { return range_.excess(value); });
   const auto finder = static_cast<std::size_t>(most - extremes.begin());  // Only this worker knows the value's ids.
-  const auto text_of = [&](Side side, std::uint32_t id) {
-    return team_.gather(finder == team_.index() ? id_text(side, id) : "")[finder];
-  };
+  const auto text_of = [&](Side side, std::uint32_t id) { return id_text(side, team_.gather(id)[finder]); };
   const EntryIndex count = team_.sum(count_);
   std::string user = text_of(Side::kUsers, user_);
   report_outliers(build_value_outliers(count, *most, std::move(user), text_of(Side::kItems, item_), range_),

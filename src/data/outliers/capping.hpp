@@ -12,7 +12,8 @@
 
 namespace concerto::data {
 
-/// A function that returns the original id for a number in the user or item column.
+/// A function that returns the original id for a number in the user or item column. The workers of a team call it
+/// together, with the same arguments.
 using IdFormatter = std::function<std::string(Side, std::uint32_t)>;
 [[nodiscard]] inline IdFormatter make_id_formatter(const RawRatings& ratings) {
   return [&ratings](Side side, std::uint32_t id) {

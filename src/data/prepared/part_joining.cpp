@@ -17,6 +17,7 @@ namespace concerto::prepared {
 namespace {
 
 constexpr std::string_view kOffsets = ".offsets";
+constexpr std::string_view kIdSection = ".ids.";
 constexpr std::uint64_t kCopiedBytes = std::uint64_t{256} << 10U;
 
 enum class FilePlacement : std::uint8_t { kByChunks, kByRanges, kJoined, kHomeOnly };
@@ -25,7 +26,7 @@ FilePlacement placement_of(const std::string& name) {
   if (name.ends_with(".columns") || name.ends_with(".values") || name.ends_with(".times"))
     return FilePlacement::kByChunks;
   const bool has_held_out_offsets = name.ends_with(kOffsets) && !name.starts_with("by_");
-  if (name == kMergedName || name.starts_with(kUserIdSection) || has_held_out_offsets) return FilePlacement::kByRanges;
+  if (name == kMergedName || name.contains(kIdSection) || has_held_out_offsets) return FilePlacement::kByRanges;
   if (name.ends_with(kOffsets) || name.ends_with(".unknown") || name.ends_with(".names")) return FilePlacement::kJoined;
   return FilePlacement::kHomeOnly;
 }
@@ -151,7 +152,7 @@ class PartJoiner {
   }
 
   void record_file_ranges(const std::string& name, std::vector<FileRecord>& files) {
-    const std::string whole = name.starts_with(kUserIdSection) ? "users.ids" : name;
+    const std::string whole = name.contains(kIdSection) ? name.substr(0, name.rfind('.')) : name;
     if (files.empty() || files.back().name != whole) files.push_back({whole, 0, {}});
     for (std::size_t part = 0; part < parts_.size(); ++part) {
       const FileRecord* file = find_file(part, name);

@@ -11,11 +11,9 @@
 
 namespace concerto::prepared {
 
-/// The prefix of the files in a part that hold sections of the user id map. The section number follows it.
-inline constexpr const char* kUserIdSection = "users.ids.";
-
 /// Joins the parts into `directory`. All workers must call this together, each with the header of its own part. A part
-/// holds consecutive whole chunks of the rows of each matrix, renumbered from 0.
+/// holds consecutive whole chunks of the rows of each matrix, renumbered from 0. It has a file for each section of an
+/// id map, such as "users.ids.0".
 ///
 /// Workers that share a file system share one directory, called their home. In each home, one worker's part also holds
 /// the files that are not divided by rows. That worker receives the copies of other parts that its home keeps, and

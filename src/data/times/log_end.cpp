@@ -145,12 +145,8 @@ void LateTimes::cap(std::span<const std::uint32_t> users, std::span<const std::u
     const std::string number = std::to_string(std::exchange(times[k], end_.time));
     ++outliers_.count;
     if (seconds < last_ || !outliers_.extreme.empty()) continue;
-    outliers_ = {outliers_.count,
-                 "timestamp",
-                 scale.text(last_),
-                 id_text_(Side::kUsers, users[k]),
-                 id_text_(Side::kItems, items[k]),
-                 "the newest of which is " + scale.text(end_.seconds)};
+    ids_ = {users[k], items[k]};
+    outliers_.extreme = scale.text(last_);
     if (number != outliers_.extreme && scale.is_unix_time()) outliers_.extreme += " (" + number + ")";
   }
 }
@@ -160,8 +156,12 @@ Outliers LateTimes::outliers(const Team& team) const {
   late.count = team.sum(late.count);
   if (late.count == 0) return late;
   const std::size_t first = team.min(late.extreme.empty() ? team.size() : team.index());
-  for (std::string* text : {&late.column, &late.extreme, &late.user, &late.item, &late.others})
-    *text = team.gather(*text).at(first);
+  const auto [user, item] = team.gather(ids_).at(first);
+  late.column = "timestamp";
+  late.extreme = team.gather(late.extreme).at(first);
+  late.user = id_text_(Side::kUsers, user);
+  late.item = id_text_(Side::kItems, item);
+  late.others = "the newest of which is " + scale_.value().text(end_.seconds);
   return late;
 }
 

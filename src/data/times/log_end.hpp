@@ -7,6 +7,7 @@
 // twentieth of the earlier rate, the log has only resumed after a pause, and these lines are not late.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <span>
@@ -81,6 +82,7 @@ class LateTimes {
   HourlyCounts::Hour end_;
   double last_ = kUndated;
   Outliers outliers_;
+  std::array<std::uint32_t, 2> ids_{};  ///< The user and the item of the latest interaction.
 };
 
 /// Replaces the late timestamps in `times` by the end of the log, and returns a description of them. `times` must be

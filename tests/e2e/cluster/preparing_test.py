@@ -51,6 +51,8 @@ class PreparingTest(ElasticJobsTest):
         expected = self.outcome()
         log = self.train(3, *settings)
         self.assertIn("with 3 workers", log)
+        if "memory_limit_bytes" not in " ".join(settings):
+            self.assertNotIn("spilled", log)
         self.assertEqual(self.outcome(), expected)
         self.assertEqual(self.outputs(), ["model"])
         return log
@@ -129,14 +131,14 @@ class PreparingTest(ElasticJobsTest):
         (self.scratch / "train.csv").write_text(HEADER[:-1] + ",note\n" + "".join(notes))
         self.expect_same()
 
-    @long_only
-    def test_compressed_files_are_shared_whole(self):
+    def test_compressed_files_are_shared_whole_and_evenly(self):
         (self.scratch / "parts").mkdir()
-        texts = {f"parts/{k}.csv.gz": self.lines[k::4] for k in range(4)} | {"one.csv.gz": self.lines}
-        for name, lines in texts.items():
+        borders = (0, 13_200, 26_500, 40_000)  # The second part begins within the first third of all bytes.
+        texts = {f"parts/{k}.csv.gz": self.lines[borders[k]:borders[k + 1]] for k in range(3)}
+        for name, lines in (texts | {"one.csv.gz": self.lines}).items():
             (self.scratch / name).write_bytes(gzip.compress((HEADER + "".join(lines)).encode(), 0))
-        self.assertNotIn("to share this work", self.expect_same("data.train=parts"))
-        self.assertIn("to share this work", self.expect_same("data.train=one.csv.gz"))
+        for name in variants("parts", long=["one.csv.gz"]):
+            self.assertEqual("to share this work" in self.expect_same(f"data.train={name}"), name != "parts")
 
     def test_the_first_bad_line_is_reported_with_its_number(self):
         for number in (39_000, 20_000):

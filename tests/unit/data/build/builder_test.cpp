@@ -1,10 +1,8 @@
 // The builder gives the same data in memory and in small batches on disk, alone and as a team.
 #include "data/build/builder.hpp"
 
-#include <barrier>
 #include <map>
 #include <numeric>
-#include <thread>
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -14,6 +12,7 @@
 #include "data/pair_sample.hpp"
 #include "data/prepared/prepared_directory.hpp"
 #include "support/built_data.hpp"
+#include "support/thread_team.hpp"
 #include "unit/data/reader_support.hpp"
 
 namespace concerto::test {
@@ -77,22 +76,9 @@ class BuilderTest : public ReaderTest {
     const std::size_t count = homes.homes.size();
     std::filesystem::remove_all(directory_ / "team");
     for (const std::uint64_t home : homes.homes) std::filesystem::create_directories(directory_of(home).parent_path());
-    std::barrier<> meeting(static_cast<std::ptrdiff_t>(count));
-    std::vector<std::span<const std::byte>> offered(count);
-    std::vector<std::size_t> received_bytes(count);
-    const auto work = [&](std::size_t own) {
-      const data::Team team({own, count}, [&](auto given, auto received, auto sizes) {
-        offered[own] = given;
-        received_bytes[own] += received.size();
-        meeting.arrive_and_wait();
-        auto next = received.begin();
-        for (std::size_t from = 0; from < count; ++from) {
-          const auto before = sizes.subspan(from * count, own);
-          const auto part = offered[from].subspan(std::reduce(before.begin(), before.end()), sizes[from * count + own]);
-          next = std::ranges::copy(part, next).out;
-        }
-        meeting.arrive_and_wait();
-      });
+    error_of_team_.clear();
+    return run_as_team(count, [&](const data::Team& team) {
+      const std::size_t own = team.index();
       builder::Budget room = room_;
       room.spills_at_once = room.spills_at_once && !in_memory;
       room.memory_bytes += std::uint64_t{4} << 20U;  // for the messages
@@ -107,13 +93,7 @@ class BuilderTest : public ReaderTest {
       } catch (const Error& error) {
         if (own + 1 == count) error_of_team_ = error.what();
       }
-    };
-    error_of_team_.clear();
-    std::vector<std::jthread> workers;
-    workers.reserve(count);
-    for (std::size_t own = 0; own < count; ++own) workers.emplace_back(work, own);
-    workers.clear();
-    return received_bytes;
+    });
   }
 
   [[nodiscard]] std::filesystem::path directory_of(std::uint64_t home) const {
@@ -159,7 +139,6 @@ class BuilderTest : public ReaderTest {
     (void)prepare(unlimited, {directory_ / "unlimited"}, !test.empty());
     EXPECT_EQ(files_of("unlimited"), files_of("whole"));
     for (const bool in_memory : {true, false}) {
-      if (in_memory && comparisons_++ % 7 != 0) continue;  // Teams are slow to test.
       spill_as_team({{0, 0, 2}}, !test.empty(), in_memory);
       ASSERT_EQ(error_of_team_, "");
       expect_whole_in(0);
@@ -197,8 +176,10 @@ class BuilderTest : public ReaderTest {
   void expect_refused(const std::string& text, const char* words) {
     EXPECT_THAT([&] { spill(text); }, testing::ThrowsMessage<Error>(testing::HasSubstr(words)));
     expect_nothing_left();
-    spill_as_team({{0, 0, 0}}, false);
-    EXPECT_THAT(error_of_team_, testing::HasSubstr(words));
+    for (const bool in_memory : {true, false}) {
+      spill_as_team({{0, 0, 0}}, false, in_memory);
+      EXPECT_THAT(error_of_team_, testing::HasSubstr(words));
+    }
     std::filesystem::remove_all(directory_ / "team");
   }
 
@@ -208,7 +189,6 @@ class BuilderTest : public ReaderTest {
   builder::Budget room_{
       .memory_bytes = std::uint64_t{1} << 30U, .spills_at_once = true, .folder = directory_ / "", .batch_entries = 150};
   bool has_spilled_ = false;
-  unsigned comparisons_ = 0;
   ReadOptions reading_;
   DataSpec options_;
   std::optional<SplitOptions> split_;
@@ -244,31 +224,84 @@ TEST_F(BuilderTest, LargeTeamsGiveTheSameBytes) {
   }
 }
 
-TEST_F(BuilderTest, AWorkerReceivesAndStoresNoMoreIfUsersAndWorkersGrowTogether) {
+TEST_F(BuilderTest, AWorkerReceivesAndStoresNoMoreIfOneSideAndTheWorkersGrowTogether) {
   room_.batch_entries = 0;
   reading_.keep_times = options_.keep_times = true;
   split_ = SplitOptions{0.1, SplitBy::kLast, 1};
-  std::vector<std::pair<double, double>> most;
-  for (const std::uint64_t workers : {4, 8}) {
+  const auto most_received_and_stored = [this](std::uint64_t workers, Side growing) {
     const std::uint64_t users = 4096 * workers;
     std::string text = "user,item,rating,timestamp\n";
-    for (std::uint64_t line = 0; line < 20 * users; ++line)
-      text += fmt::format("{:u<40},{},1,{}\n", line * 7919 % users, line * 31 % 4001, 1'000'000'000 + line);
+    for (std::uint64_t line = 0; line < 20 * users; ++line) {
+      text += growing == Side::kUsers ? fmt::format("{:u<40},{}", line * 7919 % users, line * 31 % 4001)
+                                      : fmt::format("{},{:i<200}", line / 400, line / 20);
+      text += fmt::format(",1,{}\n", 1'000'000'000 + line);
+    }
     (void)write("train.txt", text);
     prepared::PartHomes homes{std::vector<std::uint64_t>(workers)};
     std::iota(homes.homes.begin(), homes.homes.end(), 0);
-    const std::size_t received = std::ranges::max(spill_as_team(homes, false));
-    ASSERT_EQ(error_of_team_, "");
+    const std::size_t received = std::ranges::max(spill_as_team(homes, false, growing == Side::kItems));
+    EXPECT_EQ(error_of_team_, "");
     std::vector<std::uint64_t> stored(workers);
     for (const std::uint64_t home : homes.homes) {
       for (const auto& entry : std::filesystem::recursive_directory_iterator(directory_of(home).parent_path()))
         stored[home] += entry.is_regular_file() ? entry.file_size() : 0;
     }
-    most.emplace_back(received, std::ranges::max(stored));
+    return std::pair<double, double>(received, std::ranges::max(stored));
+  };
+  for (const Side growing : {Side::kUsers, Side::kItems}) {
+    const auto few = most_received_and_stored(4, growing);
+    const auto many = most_received_and_stored(8, growing);
+    // The share of its lines that a worker keeps falls from a quarter to an eighth, and it has all row lengths.
+    EXPECT_LT(many.first, 1.25 * few.first);
+    EXPECT_LT(many.second, 1.15 * few.second);
   }
-  // The share of its lines that a worker keeps falls from a quarter to an eighth, and it has all row lengths.
-  EXPECT_LT(most[1].first, 1.25 * most[0].first);
-  EXPECT_LT(most[1].second, 1.15 * most[0].second);
+}
+
+TEST_F(BuilderTest, ATeamKeepsTheSameLinesBesideTheMatrices) {
+  reading_.keep_times = options_.keep_times = true;
+  options_.keep_left_out = options_.is_updatable = options_.names_unknown = true;
+  options_.min_item_entries = 4;
+  split_ = SplitOptions{0.3, SplitBy::kNewUsers, 1};
+  for (const Ids ids : {Ids::kSparse, Ids::kLabels}) {
+    const builder::Built alone = spill(drawn(ids, 1)).value();
+    ASSERT_THAT(files_of("spilled"),
+                testing::IsSupersetOf({testing::Key("left_out.lines"), testing::Key("test.names")}));
+    std::filesystem::remove_all(directory_ / "whole");
+    std::filesystem::rename(directory_ / "spilled", directory_ / "whole");
+    for (const bool in_memory : {true, false}) {
+      spill_as_team({{0, 0, 2}}, false, in_memory);
+      ASSERT_EQ(error_of_team_, "");
+      expect_whole_in(2);
+      EXPECT_EQ(results_of_team_.counts.filtered_items, alone.counts.filtered_items);
+    }
+  }
+}
+
+TEST_F(BuilderTest, ATeamNamesARepeatedPairOfUnknownIds) {
+  options_.duplicates = Duplicates::kError;
+  const std::string test = "user,item,rating\nzoe,b,1\nann,b,1\nbo,a,1\nzoe,b,2\n";
+  constexpr const char* kWords = "user zoe, item b occurs more than once";
+  EXPECT_THAT([&] { spill("user,item,rating\nann,a,1\nbo,b,1\n", test); },
+              testing::ThrowsMessage<Error>(testing::HasSubstr(kWords)));
+  spill_as_team({{0, 0, 0}}, true, true);
+  EXPECT_THAT(error_of_team_, testing::HasSubstr(kWords));
+}
+
+TEST_F(BuilderTest, ATeamSpillsIfOneWorkerHasNoRoomForTheInteractionsOfItsItems) {
+  room_.batch_entries = 0;
+  room_.memory_bytes = std::uint64_t{40} << 20U;
+  for (const int items : {9973, 1}) {
+    std::string text = "user,item,rating\n";
+    for (int line = 0; line < 450'000; ++line) text += fmt::format("{},{},1\n", line / 3, line % items);
+    options_.duplicates = Duplicates::kKeep;
+    spill(text);
+    std::filesystem::remove_all(directory_ / "whole");
+    std::filesystem::rename(directory_ / "spilled", directory_ / "whole");
+    spill_as_team({{0, 0, 0}}, false, true);
+    ASSERT_EQ(error_of_team_, "");
+    EXPECT_EQ(has_spilled_, items == 1);
+    expect_whole_in(0);
+  }
 }
 
 TEST_F(BuilderTest, GivesTheSameBytesUnderAllSettings) {
@@ -372,6 +405,7 @@ TEST_F(BuilderTest, CountsRepeatsWhereValuesAreUsedButMissing) {
 TEST_F(BuilderTest, RefusesWhatIsRefusedInMemory) {
   expect_refused("1 2 3\n1 3 3\n1 4 x\n", "train.txt:3");
   expect_refused("user,item,rating\nNone,a,1\nNone,b,1\nann,a,1\n", "the most frequent user id is");
+  expect_refused("user,item,rating\nann,None,1\nbo,a,1\ncy,None,1\n", "the most frequent item id is");
   expect_refused("user,item,rating\nann,a,1\nbo,9.78014E+12,1\n", "looks like a long id");
   options_.ids = IdRule::kIndices;
   expect_refused("0 1 1\n4000000000 1 1\n", "set data.ids = \"labels\"");
