@@ -100,8 +100,7 @@ void align_times(builder::EntryColumns& entries, std::vector<std::int64_t>& micr
 
 /// Returns an id column without values, whose labels are `ids` in the form in which `file` writes them. The file's
 /// string ids are divided among the workers, so this asks their owners.
-IdColumn known_spellings(const builder::Lines& file, Side side, const std::vector<std::string>& ids,
-                         const builder::Workspace& space) {
+IdColumn known_spellings(const builder::Lines& file, Side side, const std::vector<std::string>& ids) {
   IdColumn known = file.column(side);
   if (!known.is_label) return known;
   std::set<std::string> distinct;
@@ -112,11 +111,9 @@ IdColumn known_spellings(const builder::Lines& file, Side side, const std::vecto
     });
   }
   const std::vector spellings(distinct.begin(), distinct.end());
-  builder::LabelFinder finder(file.labels(side));
-  const auto is_there = [&finder](const std::string& id) { return finder.find(id) ? 1 : 0; };
-  const std::vector<int> are_there = builder::ask_owners(spellings, file.borders, space.partition_team(side), is_there);
+  const std::vector<std::uint32_t> numbers = file.find_labels(side, spellings);
   for (std::size_t k = 0; k < spellings.size(); ++k) {
-    if (are_there[k] != 0) known.labels.push_back(spellings[k]);
+    if (numbers[k] != kNoRow) known.labels.push_back(spellings[k]);
   }
   return known;
 }
@@ -131,14 +128,14 @@ std::vector<std::string> drop_erased_lines(builder::Lines& file, const EventStat
   std::vector<std::string> ids;
   for (RecordDecoder reader(message); !reader.is_at_end();) reader.read_trusted(ids.emplace_back());
 
-  const IdColumn known = known_spellings(file, Side::kUsers, ids, space);
-  builder::LabelFinder finder(file.user_labels);
+  const IdColumn known = known_spellings(file, Side::kUsers, ids);
+  const std::vector<std::uint32_t> numbers = file.find_labels(Side::kUsers, known.labels);
   std::vector<std::string> labels;
   std::unordered_set<std::uint32_t> erased;
   for (const std::string& id : ids) {
-    std::optional<std::uint32_t> value = value_in_column(known, id);
-    if (value && known.is_label) value = finder.find(labels.emplace_back(known.labels[*value]));
-    if (value) erased.insert(*value);
+    const std::optional<std::uint32_t> value = value_in_column(known, id);
+    if (value && known.is_label) labels.push_back(known.labels[*value]);
+    if (value) erased.insert(known.is_label ? numbers[*value] : *value);
   }
   std::ranges::sort(labels);
   if (erased.empty()) return labels;
@@ -153,19 +150,6 @@ std::vector<std::string> drop_erased_lines(builder::Lines& file, const EventStat
     file.entries.append(builder::take_triples(lines));
   });
   return labels;
-}
-
-/// Gives the events, which only the first worker has, the form of the lines of a team.
-builder::Lines lines_of_team(RawRatings events, const builder::Workspace& space) {
-  const data::Team& team = space.team();
-  for (IdColumn* column : {&events.users, &events.items}) {
-    column->is_label = team.any(column->is_label);
-    column->first_index = team.first_present(column->first_index);
-  }
-  builder::Lines lines(std::move(events), space);
-  if (lines.metadata.items.is_label && team.size() > 1)
-    lines.item_labels = builder::unite_labels(lines.item_labels, space);
-  return lines;
 }
 
 void warn_of_capped(std::int64_t events, const std::string& store, const Log& log) {
@@ -286,9 +270,9 @@ void add_interactions(builder::Lines& file, StoredInteractions stored, builder::
     file = {std::move(added), space};
     return;
   }
-  IdColumn users = known_spellings(file, Side::kUsers, added.users.labels, space);
+  IdColumn users = known_spellings(file, Side::kUsers, added.users.labels);
   std::erase_if(users.labels, [&erased](const std::string& id) { return std::ranges::binary_search(erased, id); });
-  const IdColumn items = known_spellings(file, Side::kItems, added.items.labels, space);
+  const IdColumn items = known_spellings(file, Side::kItems, added.items.labels);
   RawRatings& about = file.metadata;
   about.shape_users = team.max(team.index() == 0 ? match_id_representation(users, about.shape_users, added.users) : 0);
   about.shape_items = team.max(team.index() == 0 ? match_id_representation(items, about.shape_items, added.items) : 0);
@@ -310,7 +294,7 @@ void add_interactions(builder::Lines& file, StoredInteractions stored, builder::
       entries.values.put(begin, std::vector(end - begin, 1.0F));
     });
   }
-  builder::append_lines(file, lines_of_team(std::move(added), space), space);
+  builder::append_lines(file, builder::lines_of_first_worker(std::move(added), space), space);
   about.first_never_held_out = RawRatings().first_never_held_out;
 }
 
