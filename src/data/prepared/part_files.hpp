@@ -74,6 +74,7 @@ class PartFiles {
         read_remote_(std::move(elsewhere)) {}
 
   [[nodiscard]] const PartTable& table() const noexcept { return table_; }
+  [[nodiscard]] bool is_encrypted() const noexcept { return key_ != nullptr; }
   /// Returns the length of each range of a file, or an empty vector if the file is stored whole.
   [[nodiscard]] std::vector<std::uint64_t> lengths(const std::string& name) const;
   void read_at(const std::string& name, std::uint64_t offset, std::span<std::byte> bytes) const;

@@ -127,9 +127,13 @@ void PreparedDirectory::read_at(const StoredInput* file, const std::string& name
   file != nullptr ? file->read_at(offset, bytes) : parts_.read_at(name, offset, bytes);
 }
 
-StoredInput PreparedDirectory::whole_file(const std::string& name) const {
+MappedFile PreparedDirectory::whole_file(const std::string& name) const {
+  constexpr std::uint64_t kWorthMapping = std::uint64_t{1} << 20U;
+  const std::uint64_t bytes = record(name).bytes;
+  if (!parts_.lengths(name).empty() && (parts_.is_encrypted() || bytes <= kWorthMapping))
+    return MappedFile::in_memory(bytes, std::bind_front(&prepared::PartFiles::read_at, &parts_, name, 0));
   parts_.assemble(name);
-  return StoredInput(path(record(name).name));
+  return StoredInput(path(name)).whole();
 }
 
 std::vector<std::uint64_t> PreparedDirectory::piece_lengths(const std::string& name) const {
@@ -166,7 +170,7 @@ void PreparedDirectory::verify_piece(const std::string& name, std::span<const st
 }
 
 MappedFile PreparedDirectory::map_piece(const std::string& name) const {
-  MappedFile file = whole_file(name).whole();
+  MappedFile file = whole_file(name);
   verify_piece(name, file.bytes());
   return file;
 }
@@ -366,7 +370,7 @@ CompressedRows PreparedDirectory::map(const Matrix& matrix, bool is_streamed, st
   const EntryIndex entries = matrix.lengths.entries();
   const auto mapped = [&](const StoredInput* input, const std::string& name) {
     const std::span<const std::byte> bytes =
-        mappings.emplace_back(input != nullptr ? input->whole() : whole_file(name).whole()).bytes();
+        mappings.emplace_back(input != nullptr ? input->whole() : whole_file(name)).bytes();
     if (bytes.size() != entries * 4) corrupt(path(name), "file is truncated or corrupt: its size has changed");
     return bytes.data();
   };
@@ -420,7 +424,7 @@ IdMap PreparedDirectory::ids(Side side) const {
   const std::string name = side == Side::kUsers ? "users.ids" : "items.ids";
   const RowIndex rows = side == Side::kUsers ? header_.users : header_.items;
   const std::unique_ptr<StoredInput>& file = ids_[side == Side::kUsers ? 0 : 1];
-  MappedFile image = file ? IdMap::image_in(*file, true) : IdMap::image_in(whole_file(name), true);
+  MappedFile image = file ? IdMap::image_in(*file, true) : whole_file(name);
   verify_piece(name, image.bytes());
   IdMap map = IdMap::of_image(std::move(image), path(name));
   if (map.size() != rows) corrupt(path(name), fmt::format("file contains {} ids, expected {}", map.size(), rows));

@@ -99,8 +99,8 @@ class PreparedDirectory {
   [[nodiscard]] std::unique_ptr<StoredInput> open_file(const std::string& name) const;
   void read_at(const StoredInput* file, const std::string& name, std::uint64_t offset,
                std::span<std::byte> bytes) const;
-  /// Puts a file together if it is in parts.
-  [[nodiscard]] StoredInput whole_file(const std::string& name) const;
+  /// Returns the unverified content of a file. Its parts are joined on disk only if the result is then mapped.
+  [[nodiscard]] MappedFile whole_file(const std::string& name) const;
   /// A file in parts has a checksum for each range, and any other has one.
   [[nodiscard]] std::vector<std::uint64_t> piece_lengths(const std::string& name) const;
   void verify_piece(const std::string& name, std::span<const std::byte> bytes) const;
