@@ -5,14 +5,16 @@ import datetime
 import decimal
 import itertools
 import json
+import os
 import random
+import subprocess
 import unittest
 import unittest.mock
 import uuid
 
 from long_runs import variants
 from object_store import restart_with_pyarrow
-from program import HAS_ARROW, ProgramTest
+from program import HAS_ARROW, PROGRAM, SECONDS, ProgramTest
 
 WHY_NOT = restart_with_pyarrow() if HAS_ARROW else "SKIPPED: the Arrow module was not built"
 if not WHY_NOT:
@@ -53,6 +55,22 @@ class ParquetTest(ProgramTest):
         finished = self.call(*arguments, *(() if "--out" in arguments else ("--out", "rejected")))
         self.assertEqual(finished.returncode, 2, finished.stderr)
         self.assertIn(words, finished.stderr)
+
+    def test_workers_share_row_groups_evenly(self):
+        lines = range(60_000)  # Workers share only files of more than a megabyte.
+        table = pa.table({"user": [f"customer-{k % 997}" for k in lines], "item": [f"article-{k % 89}" for k in lines]})
+        with pq.ParquetWriter(self.scratch / "log.parquet", table.schema, compression="none",
+                              use_dictionary=False) as writer:
+            for begin, end in itertools.pairwise((0, 19_900, 40_100, 60_000)):
+                writer.write_table(table[begin:end])
+        options = ("--objective", "implicit", "--set", "compute.deterministic=true")
+        expected = self.model_of("log.parquet", *options)
+        job = subprocess.run([os.environ["CONCERTO_LAUNCH"], "--nproc-per-node", "3", "--", PROGRAM, "train",
+                              "log.parquet", "--out", "shared", *map(str, QUICK), *options],
+                             cwd=self.scratch, capture_output=True, text=True, timeout=SECONDS, check=True)
+        self.assertIn("with 3 workers", job.stderr)
+        self.assertNotIn("to share this work", job.stderr)
+        self.assertEqual(self.digests("shared"), expected)
 
     def test_whole_decimals_are_integers(self):
         plain = {"user": [0, 7, 7, 2**40], "item": [0, 0, 100, 100]}
