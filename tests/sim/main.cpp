@@ -21,7 +21,7 @@
 #include "sim/membership/group_run.hpp"
 #include "sim/membership/range_lease_run.hpp"
 #include "sim/membership/recovery_run.hpp"
-#include "sim/membership/tile_run.hpp"
+#include "sim/membership/sweep_run.hpp"
 #include "sim/membership/whole_run.hpp"
 #include "sim/planted_names.hpp"
 #include "sim/replication/simulator.hpp"
@@ -61,7 +61,7 @@ int run_one(const Scenario& scenario, bool trace) {
 bool ends_well(std::uint64_t seed, bool trace) {
   auto violation = simulate_whole_run(seed, trace);
   if (!violation) violation = simulate_recovery(seed);
-  if (!violation) violation = simulate_tiles(seed);
+  if (!violation) violation = simulate_sweeps(seed);
   if (!violation) violation = simulate_range_leases(seed);
   if (!violation) violation = simulate_group(seed, trace);
   for (const ProtocolTrial& trial : protocol_trials()) {
@@ -164,7 +164,7 @@ bool is_of_whole_run(NodeBug bug) {
 std::optional<std::string> look_for(NodeBug bug, std::uint64_t seed) {
   if (is_of_members(bug)) return simulate_group(seed);
   if (is_of_whole_run(bug)) return simulate_whole_run(seed);
-  if (bug == NodeBug::kIgnoreRoundsInFlight) return simulate_tiles(seed);
+  if (bug >= NodeBug::kSolveBeforeTotals && bug <= NodeBug::kTrainPartEarly) return simulate_sweeps(seed);
   if (bug == NodeBug::kLeaseBeyondMemory || bug == NodeBug::kLeaseOnOneEpoch) return simulate_range_leases(seed);
   const auto violation = simulate_recovery(seed);
   return violation ? violation : simulate(draw_scenario(seed)).violation;
@@ -239,6 +239,8 @@ int run(int argc, char** argv) {
   std::vector<ProtocolTrial> trials = protocol_trials();
   trials.push_back({kMembers, [](std::uint64_t drawn) { return simulate_group(drawn); }, {}});
   trials.push_back({kWholeRun, [&trace](std::uint64_t drawn) { return simulate_whole_run(drawn, trace); }, {}});
+  trials.push_back({"sweeps", simulate_sweeps, {}});
+  trials.push_back({"recovery", simulate_recovery, {}});
   std::vector<std::string> names(trials.size());
   std::ranges::transform(trials, names.begin(), &ProtocolTrial::name);
   auto* one = app.add_option("--seed", seed, "simulate this one and print the hash of its events");

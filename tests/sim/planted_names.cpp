@@ -122,20 +122,30 @@ const char* name_of(NodeBug bug) {
       return "no-new-copies";
     case NodeBug::kTrustUndecidedEpoch:
       return "trust-undecided-epoch";
-    case NodeBug::kForgetOlderItems:
-      return "forget-older-items";
+    case NodeBug::kKeepReplacedBlocks:
+      return "keep-replaced-blocks";
+    case NodeBug::kContinueColdEpoch:
+      return "continue-cold-epoch";
+    case NodeBug::kDropNewerUsers:
+      return "drop-newer-users";
+    case NodeBug::kSolveOnlyHome:
+      return "solve-only-home";
+    case NodeBug::kAssumeUsersAtHome:
+      return "assume-users-at-home";
+    case NodeBug::kSolveBeforeTotals:
+      return "solve-before-totals";
     case NodeBug::kIgnoreRoundsInFlight:
       return "ignore-rounds-in-flight";
-    case NodeBug::kKeepReplacedUsers:
-      return "keep-replaced-users";
+    case NodeBug::kAssumeFullTurns:
+      return "assume-full-turns";
+    case NodeBug::kTrainPartEarly:
+      return "train-part-early";
     case NodeBug::kLeaseBeyondMemory:
       return "lease-beyond-memory";
     case NodeBug::kLeaseOnOneEpoch:
       return "lease-on-one-epoch";
     case NodeBug::kFailWhileLoading:
       return "fail-while-loading";
-    case NodeBug::kAssumeItemsFirst:
-      return "assume-items-first";
     case NodeBug::kTrustStarvedClock:
       return "trust-starved-clock";
     case NodeBug::kCountStoreSilence:

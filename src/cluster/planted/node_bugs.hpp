@@ -25,10 +25,16 @@ enum class NodeBug : std::uint8_t {
   kForgetBestEpoch,          ///< The best epoch's blocks do not move with the others.
   kNoNewCopies,              ///< Replicas are not recreated after a recovery.
   kTrustUndecidedEpoch,      ///< SGD continues from blocks of an epoch that was not completed.
-  kSolveBeforeTotals,        ///< Rows are solved before the Gram matrix of the other side has arrived.
-  /// A new pass over a tile of items begins before the results of the previous pass are installed.
-  kIgnoreRoundsInFlight,
-  kKeepReplacedUsers,  ///< Partitioned user factors of the last epoch are solved again although newer ones exist.
+  kKeepReplacedBlocks,       ///< Partitioned blocks of the last epoch are solved again although newer ones exist.
+  kContinueColdEpoch,        ///< With mirrors, a first epoch continues although its initial factors can be drawn again.
+  kDropNewerUsers,           ///< With mirrors, users count as lost because the next epoch has changed them.
+  kSolveOnlyHome,            ///< With mirrors, the loss of a block of the other side ends the run.
+  kAssumeUsersAtHome,        ///< SGD keeps replicas of the users although the items are its home side.
+  // Bugs in the rounds of a sweep.
+  kSolveBeforeTotals,     ///< Rows are solved before the Gram matrix of the other side has arrived.
+  kIgnoreRoundsInFlight,  ///< A round takes the buffer of an earlier one that is not installed yet.
+  kAssumeFullTurns,       ///< The last tiles wait for their previous pass as if as many took turns as before.
+  kTrainPartEarly,        ///< SGD trains a part before its newest version has arrived.
   // Bugs in the membership logic.
   kTrustStarvedClock,          ///< Time in which a worker could not run counts as its peers' silence.
   kCountStoreSilence,          ///< A peer that is polled through the store counts as silent when the store is.
@@ -67,7 +73,6 @@ enum class NodeBug : std::uint8_t {
   kLeaseBeyondMemory,  ///< A fast worker gets more users than it has memory for.
   kLeaseOnOneEpoch,    ///< Blocks are moved without waiting for a second slow epoch.
   kFailWhileLoading,   ///< The loss of a worker ends a run that has not begun to train.
-  kAssumeItemsFirst,   ///< A recovery solves the items first, even if the layout begins with the users.
   kCount
 };
 

@@ -25,8 +25,8 @@ class RecoveryPlanner {
   std::optional<RecoveryPlan> plan() && {
     choose_clocks();
     for (const Side side : {Side::kUsers, Side::kItems}) {
-      const bool can_be_solved = side == layout_->home || is_mirrored();
-      const bool keeps_best = !can_be_solved || layout_->keeps_best || planted(NodeBug::kKeepReplacedUsers);
+      const bool can_be_solved = side == layout_->home || (is_mirrored() && !planted(NodeBug::kSolveOnlyHome));
+      const bool keeps_best = !can_be_solved || layout_->keeps_best || planted(NodeBug::kKeepReplacedBlocks);
       for (std::uint32_t b = 0; b < clocks(side).size(); ++b) {
         const std::vector<Rank> holders = holders_of(side, b);
         const std::set<std::uint32_t> newest{clocks(side)[b]};
@@ -66,11 +66,14 @@ class RecoveryPlanner {
     // An SGD step changes both matrices, so training cannot resume from a partial epoch.
     const bool is_all_or_nothing =
         layout_->kind == RecoveryLayout::Kind::kRotating && !planted(NodeBug::kTrustUndecidedEpoch);
-    if (!is_training() || is_all_or_nothing || (is_mirrored() && base == 0 && layout_->draws_start)) return;
+    const bool starts_over =
+        is_mirrored() && base == 0 && layout_->draws_start && !planted(NodeBug::kContinueColdEpoch);
+    if (!is_training() || is_all_or_nothing || starts_over) return;
+    const bool keeps_any_users = is_mirrored() && !planted(NodeBug::kDropNewerUsers);
     for (const Side side : {Side::kItems, Side::kUsers}) {
       for (std::uint32_t b = 0; b < clocks(side).size(); ++b) clocks(side)[b] += is_held({side, b, base + 1}) ? 1 : 0;
       // Users that were solved from items of which some are lost do not belong to the run.
-      if ((!is_mirrored() && std::ranges::count(clocks(side), base) > 0) || planted(NodeBug::kRedoHalfSweep)) return;
+      if ((!keeps_any_users && std::ranges::count(clocks(side), base) > 0) || planted(NodeBug::kRedoHalfSweep)) return;
     }
   }
 
@@ -82,7 +85,8 @@ class RecoveryPlanner {
   /// Returns the members that must hold a block. If it is current only on its owner, the owner comes first.
   [[nodiscard]] std::vector<Rank> holders_of(Side side, std::uint32_t block) const {
     const std::vector<Rank>& staying = layout_->staying;
-    if (!is_mirrored() && (side != layout_->home || !plan_.standing.is_home_apart)) return staying;
+    const Side home = planted(NodeBug::kAssumeUsersAtHome) ? Side::kUsers : layout_->home;
+    if (!is_mirrored() && (side != home || !plan_.standing.is_home_apart)) return staying;
     const Rank owner = layout_->owners_of(side)[block];
     std::vector<Rank> holders{staying[owner]};
     if (planted(NodeBug::kNoNewCopies)) return holders;

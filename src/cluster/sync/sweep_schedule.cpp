@@ -35,8 +35,9 @@ std::vector<SweepRound> plan_rounds(const SweepOutline& sweep) {
     const std::uint32_t turns = std::min(kRoundsInFlight, sweep.tiles - first);
     for (std::uint32_t stage = 0; stage < 2 * sweep.passes; ++stage) {
       const RoundKind kind = stage % 2 == 0 ? RoundKind::kPartialSums : RoundKind::kResults;
+      const std::uint32_t distance = stage == 0 || planted(NodeBug::kAssumeFullTurns) ? kRoundsInFlight : turns;
       for (std::uint32_t tile = first; tile < first + turns; ++tile)
-        add_round(rounds, {kind, tile, stage / 2, opening}, stage == 0 ? kRoundsInFlight : turns);
+        add_round(rounds, {kind, tile, stage / 2, opening}, distance);
     }
   }
   return rounds;
@@ -45,10 +46,10 @@ std::vector<SweepRound> plan_rounds(const SweepOutline& sweep) {
 /// The part that arrives in a round is trained in the same round of the next stratum.
 std::vector<SweepRound> plan_rounds(const Rotation& rotation) {
   std::vector<SweepRound> rounds;
-  for (std::uint32_t round = 0; round < rotation.rounds(); ++round) {
-    add_round(rounds, {RoundKind::kPart, round % rotation.parts_per_rank, rotation.stratum(round)},
-              std::min(rotation.parts_per_rank, kRoundsInFlight));
-  }
+  const std::uint32_t distance =
+      planted(NodeBug::kTrainPartEarly) ? kRoundsInFlight : std::min(rotation.parts_per_rank, kRoundsInFlight);
+  for (std::uint32_t round = 0; round < rotation.rounds(); ++round)
+    add_round(rounds, {RoundKind::kPart, round % rotation.parts_per_rank, rotation.stratum(round)}, distance);
   return rounds;
 }
 

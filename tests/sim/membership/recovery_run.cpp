@@ -2,8 +2,10 @@
 #include "sim/membership/recovery_run.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <map>
+#include <ranges>
 #include <stdexcept>
 #include <utility>
 #include <vector>
@@ -17,14 +19,19 @@ namespace {
 class RecoveryRun {
  public:
   explicit RecoveryRun(std::uint64_t seed) : random_(seed, 0x5245'4356), replicas_(1 + draw(3)), members_(1 + draw(4)) {
-    layout_.schedule = static_cast<ScheduleKind>(draw(3));
-    layout_.item_blocks = kBlocks;
-    if (layout_.schedule == ScheduleKind::kSumming && draw(2) == 0) layout_.first_side = Side::kUsers;
-    layout_.keeps_best_users = layout_.schedule == ScheduleKind::kAlternating || draw(2) == 0;
-    for (Member& member : members_) {
-      member.standing = Standing{.are_users_apart = layout_.schedule != ScheduleKind::kAlternating};
-      for (std::uint32_t b = 0; b < kBlocks; ++b)
-        member.held.insert({{{Side::kUsers, b, 0}, 0}, {{Side::kItems, b, 0}, 0}});
+    layout_.kind = static_cast<Kind>(draw(3));
+    if (layout_.kind != Kind::kReplicated) {
+      layout_.home = draw(2) == 0 ? Side::kUsers : Side::kItems;
+      layout_.keeps_best = draw(2) == 0;
+    }
+    layout_.draws_start = draw(2) == 0;
+    plan_.standing.is_home_apart = is_sgd();
+    lay_out();
+    for (Member& member : members_) member.standing = plan_.standing;
+    for (const Side side : kSides) {
+      for (std::uint32_t b = 0; b < kBlocks; ++b) {
+        for (const Rank place : holders(side, b)) members_[place].held[{side, b, 0}] = 0;
+      }
     }
   }
 
@@ -44,7 +51,9 @@ class RecoveryRun {
   }
 
  private:
-  static constexpr std::uint32_t kBlocks = 3;  // of a side
+  using Kind = RecoveryLayout::Kind;
+  static constexpr std::array kSides{Side::kItems, Side::kUsers};  // in the order of their sweeps
+  static constexpr std::uint32_t kBlocks = 3;                      // of a side
   static constexpr std::uint32_t kEpochs = 5;
 
   struct Member {
@@ -57,10 +66,14 @@ class RecoveryRun {
     if (!holds) throw std::logic_error(otherwise);
   }
   std::uint32_t draw(std::size_t below) { return static_cast<std::uint32_t>(random_.below(below)); }
-  [[nodiscard]] bool is_sgd() const { return layout_.schedule == ScheduleKind::kRotating; }
-  [[nodiscard]] bool are_users_first() const { return layout_.first_side == Side::kUsers; }
-  /// Partitioned users are solved in place, unless training stops early.
-  [[nodiscard]] bool keeps_best(Side side) const { return side == Side::kItems || layout_.keeps_best_users; }
+  [[nodiscard]] bool is_sgd() const { return layout_.kind == Kind::kRotating; }
+  [[nodiscard]] bool is_mirrored() const { return layout_.kind == Kind::kMirrored; }
+  /// Returns whether only the owner of a block and its successors hold it.
+  [[nodiscard]] bool is_apart(Side side) const { return is_mirrored() || (is_sgd() && side == layout_.home); }
+  /// Partitioned rows are solved in place, unless training stops early.
+  [[nodiscard]] bool keeps_best(Side side) const { return !is_apart(side) || layout_.keeps_best; }
+  /// Returns whether the first epoch begins anew after every change.
+  [[nodiscard]] bool starts_over() const { return is_mirrored() && layout_.draws_start && plan_.standing.epoch == 0; }
   [[nodiscard]] bool does_any_hold(const EpochBlock& block) const {
     return std::ranges::any_of(members_, [&](const Member& member) { return member.held.contains(block); });
   }
@@ -73,8 +86,8 @@ class RecoveryRun {
   /// The owner first.
   [[nodiscard]] std::vector<Rank> holders(Side side, std::uint32_t block) const {
     std::vector<Rank> places = layout_.staying;
-    std::ranges::rotate(places, places.begin() + layout_.user_owners[block]);
-    if (side == Side::kUsers && plan_.standing.are_users_apart) places.resize(1 + layout_.successors.size());
+    std::ranges::rotate(places, places.begin() + layout_.owners_of(side)[block]);
+    if (is_apart(side)) places.resize(1 + layout_.successors.size());
     return places;
   }
   void read(Rank place, const EpochBlock& block) {
@@ -105,8 +118,10 @@ class RecoveryRun {
     for (Rank place = 0; place < members_.size(); ++place) {
       if (!members_[place].is_leaving) layout_.staying.push_back(place);
     }
-    layout_.user_owners.resize(kBlocks);
-    for (Rank& owner : layout_.user_owners) owner = draw(layout_.staying.size());
+    for (std::vector<Rank>& owners : layout_.owners) {
+      owners.resize(kBlocks);
+      for (Rank& owner : owners) owner = draw(layout_.staying.size());
+    }
     layout_.successors =
         successor_distances(std::vector<std::string>(layout_.staying.size()), is_sgd() ? replicas_ : 1);
     spare_copies_ = std::min(spare_copies_, layout_.successors.size());
@@ -137,21 +152,44 @@ class RecoveryRun {
     return true;
   }
 
-  void judge_lost_work() const {
+  void judge_lost_work() {
     const std::uint32_t next = plan_.standing.epoch + 1;
-    const bool may_users_be_solved = are_users_first() || std::ranges::count(plan_.item_clocks, next) == kBlocks;
-    for (std::uint32_t b = 0; b < kBlocks && !is_sgd(); ++b) {
-      require(plan_.item_clocks[b] == next || !does_any_hold({Side::kItems, b, next}), "solved items are dropped");
-      require(plan_.user_clocks[b] == next || !may_users_be_solved || !does_any_hold({Side::kUsers, b, next}),
-              "solved users are dropped");
+    const bool are_items_solved = std::ranges::count(clocks(Side::kItems), next) == kBlocks;
+    for (const Side side : kSides) {
+      const bool keeps_work =
+          !is_sgd() && !starts_over() && (side == Side::kItems || is_mirrored() || are_items_solved);
+      for (std::uint32_t b = 0; b < kBlocks; ++b) {
+        require(clocks(side)[b] == next || !keeps_work || !does_any_hold({side, b, next}), "solved rows are dropped");
+        require(clocks(side)[b] < next || keeps_work, "training goes on from rows that do not belong to the run");
+      }
     }
-    require(plan_.missing.empty() || (lost_ > spare_copies_ && plan_.standing.are_users_apart),
-            "users are missing without a cause");
+    for (const auto& [block, owner] : plan_.missing) {
+      require(is_apart(block.side) && (lost_ > spare_copies_ || starts_over()), "a block is missing without a cause");
+      require(block.epoch == clocks(block.side)[block.block] || keeps_best(block.side),
+              "a block is solved again although the next epoch has replaced it");
+      require(owner == holders(block.side, block.block).front(), "a block is solved again by another than its owner");
+    }
+  }
+
+  /// With mirrors, the owners serve the rows from which lost ones are solved. They may have only the next version.
+  void read_for_lost_rows(std::uint32_t epoch) {
+    for (const Side side : kSides) {
+      for (std::uint32_t b = 0; b < kBlocks; ++b) {
+        if (std::ranges::contains(plan_.missing, EpochBlock{side, b, epoch}, &RecoveryPlan::Missing::block)) continue;
+        const Rank owner = holders(side, b).front();
+        const bool is_replaced = epoch == plan_.standing.epoch && !members_[owner].held.contains({side, b, epoch});
+        read(owner, {side, b, is_replaced ? epoch + 1 : epoch});
+      }
+    }
   }
 
   void make_missing() {
     for (const auto& [block, owner] : plan_.missing) {
-      read_side(owner, Side::kItems, are_users_first() ? std::min(block.epoch, plan_.standing.epoch) : block.epoch);
+      if (is_mirrored()) {
+        read_for_lost_rows(block.epoch);
+      } else {
+        read_side(owner, other_side(layout_.home), block.epoch);
+      }
       if (happens()) make(owner, block);
     }
   }
@@ -161,7 +199,7 @@ class RecoveryRun {
     if (!plan_and_transfer()) return false;
     if (!is_hit_ && !plan_.missing.empty()) {
       make_missing();
-      require(is_hit_ || (plan_and_transfer() && plan_.missing.empty()), "users are missing after they were made");
+      require(is_hit_ || (plan_and_transfer() && plan_.missing.empty()), "blocks are missing after they were made");
     }
     if (is_hit_) return true;
     for (const Rank place : layout_.staying) {
@@ -170,7 +208,7 @@ class RecoveryRun {
       std::erase_if(members_[place].held,
                     [&](const auto& held) { return !std::ranges::binary_search(plan_.needs[place], held.first); });
     }
-    for (const Side side : {Side::kUsers, Side::kItems}) {
+    for (const Side side : kSides) {
       for (std::uint32_t b = 0; b < kBlocks; ++b) {
         for (const Rank place : holders(side, b)) {
           read(place, {side, b, clocks(side)[b]});
@@ -184,37 +222,39 @@ class RecoveryRun {
     return true;
   }
 
-  std::vector<std::uint32_t>& clocks(Side side) { return side == Side::kUsers ? plan_.user_clocks : plan_.item_clocks; }
+  std::vector<std::uint32_t>& clocks(Side side) { return plan_.clocks.at(static_cast<std::size_t>(side)); }
 
+  /// With mirrors, a repeated epoch solves a block again from what the interrupted one has left of it.
   void solve(const EpochBlock& block) {
     const std::vector<Rank> places = holders(block.side, block.block);
-    const EpochBlock before{block.side, block.block, block.epoch - 1};
+    const EpochBlock before{block.side, block.block, clocks(block.side)[block.block]};
     read(places.front(), before);
-    if (block.side == Side::kUsers) {
-      read_side(places.front(), Side::kItems, are_users_first() ? before.epoch : block.epoch);
-    } else {
-      for (std::uint32_t b = 0; b < kBlocks; ++b)
-        read(holders(Side::kUsers, b).front(), {Side::kUsers, b, are_users_first() ? block.epoch : before.epoch});
+    const Side fixed = other_side(block.side);
+    for (std::uint32_t b = 0; b < kBlocks; ++b) {
+      const std::uint32_t in_serial_run = block.side == Side::kUsers ? block.epoch : block.epoch - 1;
+      read(is_apart(fixed) ? holders(fixed, b).front() : places.front(),
+           {fixed, b, is_mirrored() ? clocks(fixed)[b] : in_serial_run});
     }
+    const bool is_saved = is_sgd() || (before.epoch == plan_.standing.best_epoch && keeps_best(block.side) &&
+                                       !(is_mirrored() && before.epoch == 0));
+    if (!is_saved) members_[places.front()].held.erase(before);
     make(places.front(), block);
-    const bool is_saved = is_sgd() || (before.epoch == plan_.standing.best_epoch && keeps_best(block.side)) ||
-                          (block.side == Side::kItems && plan_.standing.are_users_apart);
-    for (const Rank place : places) {
-      if (place == places.front() || happens()) {
-        members_[place].held[block] = valid_[block];
-        if (!is_saved) members_[place].held.erase(before);
-      }
+    for (const Rank place : places | std::views::drop(1)) {
+      if (!happens()) continue;
+      members_[place].held[block] = valid_[block];
+      if (!is_saved) members_[place].held.erase(before);
     }
   }
 
   void train_epoch() {
     Standing next = plan_.standing;
-    if (++next.epoch == 1 || !layout_.keeps_best_users || draw(3) > 0) next.best_epoch = next.epoch;
+    if (++next.epoch == 1 || !layout_.keeps_best || draw(3) > 0) next.best_epoch = next.epoch;
     if (next.epoch == kEpochs) next.phase = Standing::Phase::kOver;
-    for (const Side side : {layout_.first_side, other_side(layout_.first_side)}) {
+    for (const Side side : kSides) {
       for (std::uint32_t b = 0; b < kBlocks; ++b) {
-        const bool is_due = std::exchange(clocks(side)[b], next.epoch) < next.epoch || is_sgd();
+        const bool is_due = clocks(side)[b] < next.epoch || is_mirrored();
         if (is_due && happens()) solve({side, b, next.epoch});
+        clocks(side)[b] = next.epoch;
       }
       if (is_hit_) return;
     }
@@ -235,7 +275,7 @@ class RecoveryRun {
   std::map<EpochBlock, std::uint32_t> valid_;  ///< the last computation of each
   bool is_hit_ = false;                        ///< by a fault, under this roster
   std::size_t lost_ = 0;                       ///< members, since all were last supplied
-  std::size_t spare_copies_ = 0;               ///< of users: the fewest that a layout has had since
+  std::size_t spare_copies_ = 0;               ///< of the home side: the fewest that a layout has had since
 };
 
 }  // namespace

@@ -1,156 +1,136 @@
-// Nodes run against each other in one thread: every rank reads what the serial schedule shows it, exchanges come in one
-// order, and whoever dies or stalls is named by all others in time. Delays are drawn from a seed.
+// The state machine of synchronous training: the rounds of a sweep, what may overlap, and whole jobs in drawn orders.
 #include "cluster/sync/node.hpp"
+
+#include <string>
 
 #include <gmock/gmock.h>
 
-#include "cluster.hpp"
+#include "support/sweep_cluster.hpp"
 
 namespace concerto {
 namespace {
 
-using test::Cluster;
-using test::Scenario;
+/// The facts, the result, its sums and the last barrier.
+constexpr std::size_t kExchangesAroundEpochs = 4;
 
-TEST(Node, EveryRankFollowsTheSerialScheduleAndFinishes) {
-  for (std::uint64_t seed = 0; seed < 200; ++seed) {
-    Scenario s;
-    s.seed = seed;
-    s.ranks = 1 + static_cast<Rank>(seed % 6);
-    s.rounds = 1 + static_cast<std::uint32_t>(seed % 5);
-    s.epochs = 1 + static_cast<std::uint32_t>(seed % 3);
-    Cluster cluster(s);
-    cluster.run(Tick{3'600'000});
-    for (Rank r = 0; r < s.ranks; ++r) {
-      const auto& ended = cluster.member(r).ended;
-      ASSERT_TRUE(ended.finished) << "seed " << seed << ", rank " << r;
-      EXPECT_EQ(ended.finished->epochs, s.epochs);
-      EXPECT_EQ(cluster.member(r).operations.size(), s.ranks == 1 ? 0 : s.epochs * (2 * s.rounds + 1) + 4);
-    }
+/// Runs a job, which throws unless it equals a serial run. Each epoch also exchanges its sums.
+void expect_exchanges(const test::SweepPlot& plot, std::size_t rounds_of_epoch) {
+  SCOPED_TRACE("seed " + std::to_string(plot.seed));
+  EXPECT_EQ(test::SweepCluster(plot).run(),
+            plot.workers == 1 ? 0 : plot.epochs * (rounds_of_epoch + 1) + kExchangesAroundEpochs);
+}
+
+TEST(Node, EveryWorkerFollowsTheSerialScheduleAndFinishes) {
+  for (std::uint32_t seed = 0; seed < 200; ++seed) {
+    const SweepOutline sweep{.row_rounds = 1 + seed % 5};
+    expect_exchanges({1 + seed % 6, 1 + seed % 3, {sweep, sweep}, seed % 7 == 0, 0, seed},
+                     std::size_t{2} * sweep.row_rounds);
   }
 }
 
 TEST(Node, ARotationEqualsItsSerialExecutionAndFinishes) {
-  for (std::uint64_t seed = 0; seed < 300; ++seed) {
-    Scenario s;
-    s.seed = seed;
-    s.ranks = 1 + static_cast<Rank>(seed % 7);
-    s.parts_per_rank = 1 + static_cast<std::uint32_t>(seed % 3);
-    s.epochs = 1 + static_cast<std::uint32_t>(seed % 4);
-    Cluster cluster(s);
-    cluster.run(Tick{3'600'000});
-    for (Rank r = 0; r < s.ranks; ++r) {
-      const auto& ended = cluster.member(r).ended;
-      ASSERT_TRUE(ended.finished) << "seed " << seed << ", rank " << r;
-      EXPECT_EQ(cluster.member(r).epochs_measured, s.epochs);
-      // A rank gives each part that it has worked on to the next or to all; then the sums.
-      EXPECT_EQ(cluster.member(r).operations.size(),
-                s.ranks == 1 ? 0 : s.epochs * (s.ranks * s.parts_per_rank + 1) + 4);
-    }
+  for (std::uint32_t seed = 0; seed < 300; ++seed) {
+    const test::SweepPlot plot{
+        .workers = 1 + seed % 7, .epochs = 1 + seed % 4, .parts_per_worker = 1 + seed % 3, .seed = seed};
+    expect_exchanges(plot, std::size_t{plot.workers} * plot.parts_per_worker);
   }
 }
 
-TEST(Node, SumsOfPartialsFollowTheSerialScheduleAndFinish) {
-  for (std::uint64_t seed = 0; seed < 300; ++seed) {
-    Scenario s;
-    s.seed = seed;
-    s.is_summing = true;
-    s.ranks = 1 + static_cast<Rank>(seed % 6);
-    s.rounds = 1 + static_cast<std::uint32_t>(seed % 5);
-    s.epochs = 1 + static_cast<std::uint32_t>(seed % 3);
-    Cluster cluster(s);
-    cluster.run(Tick{3'600'000});
-    for (Rank r = 0; r < s.ranks; ++r) {
-      const auto& ended = cluster.member(r).ended;
-      ASSERT_TRUE(ended.finished) << "seed " << seed << ", rank " << r;
-      EXPECT_EQ(cluster.member(r).epochs_measured, s.epochs);
-      // Partials and rows of each round of the items; then the sums.
-      EXPECT_EQ(cluster.member(r).operations.size(), s.ranks == 1 ? 0 : s.epochs * (2 * s.rounds + 1) + 4);
-    }
+TEST(Node, TilesFollowTheSerialScheduleAndRowsWithoutMirrorsTakeNoExchange) {
+  for (std::uint32_t seed = 0; seed < 300; ++seed) {
+    const SweepOutline users{.has_totals = true, .row_rounds = 1 + seed % 5, .sends_rows = false};
+    const SweepOutline items{.has_totals = true, .has_samples = true, .tiles = 1 + seed % 7, .passes = 1 + seed % 3};
+    expect_exchanges({1 + seed % 4, 2, {users, items}, false, 0, seed}, 4 + 2 * items.tiles * items.passes);
   }
 }
 
-TEST(Node, PartialsTravelWhileTheNextRoundIsSummedAndTheirOrderIsFixed) {
-  NodeOptions options;
-  options.ranks = 2;
-  options.rounds = 3;
-  options.schedule = ScheduleKind::kSumming;
-  Node node(options, 1);
-  const auto exchanges = [&node] {
+/// A node in its first sweep. Each event returns the effects that follow: S for a step, X for an exchange and I for an
+/// installation, each with its round, B for the beginning of a sweep, and M for the measurement.
+class NodeInSweep {
+ public:
+  explicit NodeInSweep(const NodeOptions& options) : node_(options, 1) {
+    node_.start();
+    node_.facts_exchanged();
+    (void)node_.take_effects();
+  }
+
+  std::string begun(std::vector<SweepRound> rounds) {
+    node_.sweep_begun(std::move(rounds));
+    return effects();
+  }
+  std::string finished(std::uint32_t round) { return after(&Node::step_finished, round); }
+  std::string exchanged(std::uint32_t round) { return after(&Node::rows_exchanged, round); }
+  std::string installed(std::uint32_t round) { return after(&Node::rows_installed, round); }
+  [[nodiscard]] const Node& node() const { return node_; }
+
+ private:
+  std::string after(void (Node::*event)(const StepId&), std::uint32_t round) {
+    (node_.*event)({1, Side::kItems, round});
+    return effects();
+  }
+  std::string effects() {
     std::string words;
-    for (const Effect& effect : node.take_effects()) {
-      if (const auto* e = std::get_if<ExchangePartials>(&effect)) words += "P" + std::to_string(e->step.round);
-      if (const auto* e = std::get_if<ExchangeRows>(&effect)) words += "R" + std::to_string(e->step.round);
-      if (const auto* e = std::get_if<SolveSystems>(&effect)) words += "S" + std::to_string(e->step.round);
+    for (const Effect& effect : node_.take_effects()) {
+      if (const auto* e = std::get_if<RunStep>(&effect)) words += "S" + std::to_string(e->step.round);
+      if (const auto* e = std::get_if<ExchangeRows>(&effect)) words += "X" + std::to_string(e->step.round);
       if (const auto* e = std::get_if<InstallRows>(&effect)) words += "I" + std::to_string(e->step.round);
       if (std::holds_alternative<BeginSweep>(effect)) words += "B";
+      if (std::holds_alternative<MeasureEpoch>(effect)) words += "M";
     }
     return words;
-  };
-  const auto items = [](std::uint32_t round) { return StepId{1, Side::kItems, round}; };
-  node.start();
-  node.facts_exchanged();
-  node.sweep_begun();
-  EXPECT_EQ(exchanges(), "B");
-  node.step_finished(items(0));
-  EXPECT_EQ(exchanges(), "P0");
-  node.partials_exchanged(items(0));
-  node.systems_solved(items(0));
-  EXPECT_EQ(exchanges(), "S0") << "rows went before the partials of the next round";
-  node.step_finished(items(1));
-  EXPECT_EQ(exchanges(), "P1R0");
-  node.step_finished(items(2));
-  EXPECT_EQ(exchanges(), "P2");
-  node.rows_exchanged(items(0));
-  node.partials_exchanged(items(1));
-  EXPECT_EQ(exchanges(), "I0S1");
-  node.rows_installed(items(0));
-  node.systems_solved(items(1));
-  node.partials_exchanged(items(2));
-  node.systems_solved(items(2));
-  EXPECT_EQ(exchanges(), "R1S2R2");
-  for (const std::uint32_t round : {1U, 2U}) {
-    node.rows_exchanged(items(round));
-    node.rows_installed(items(round));
   }
-  EXPECT_EQ(exchanges(), "I1I2B");
-  node.sweep_begun();
-  for (const std::uint32_t round : {0U, 1U, 2U}) node.step_finished({1, Side::kUsers, round});
-  EXPECT_EQ(exchanges(), "") << "users travel";
+
+  Node node_;
+};
+
+TEST(Node, RowsWaitForTheTotalsAndThenTravelWhileTheNextAreSolved) {
+  NodeInSweep sweep({.ranks = 2});
+  EXPECT_EQ(sweep.begun(plan_rounds({.has_totals = true, .row_rounds = 4})), "S0");
+  EXPECT_EQ(sweep.finished(0), "X0");
+  EXPECT_FALSE(sweep.node().heartbeat().owes);
+  EXPECT_EQ(sweep.exchanged(0), "I0S1S2");
+  EXPECT_TRUE(sweep.node().heartbeat().owes);
+  EXPECT_EQ(sweep.installed(0), "");
+  EXPECT_EQ(sweep.finished(1), "X1S3");
+  EXPECT_EQ(sweep.finished(2), "X2") << "all three buffers are in use";
+  EXPECT_EQ(sweep.node().place(), "epoch 1, items, round 3");
+  EXPECT_EQ(sweep.exchanged(2), "") << "rounds are installed in their order";
+  EXPECT_EQ(sweep.exchanged(1), "I1I2S4");
 }
 
-TEST(Node, APartTravelsWhileTheNextIsWorkedOn) {
-  NodeOptions options;
-  options.ranks = 3;
-  options.schedule = ScheduleKind::kRotating;
-  options.rotation = {3, 2, 1};
-  Node node(options, 1);
-  node.start();
-  node.facts_exchanged();
-  (void)node.take_effects();
-  node.sweep_begun();
-  const auto begun = node.take_effects();
-  ASSERT_EQ(begun.size(), 4U) << "both parts of the first stratum are here";
-  EXPECT_NE(std::get_if<RunStep>(&begun[0]), nullptr);
-  const auto* receive = std::get_if<ReceiveBlock>(&begun[1]);
-  ASSERT_NE(receive, nullptr);
-  EXPECT_EQ(receive->pass, (BlockPass{1, 1, options.rotation.part(0, 1, 2), 1, 0}));
-  EXPECT_NE(std::get_if<RunStep>(&begun[2]), nullptr);
-  node.step_finished({1, Side::kItems, 0});
-  const auto effects = node.take_effects();
-  ASSERT_EQ(effects.size(), 1U) << "a step was begun whose part is not here";
-  const auto* send = std::get_if<SendBlock>(&effects[0]);
-  ASSERT_NE(send, nullptr);
-  EXPECT_EQ(send->pass, (BlockPass{1, 1, options.rotation.part(0, 1, 0), 0, 2}));
-  node.block_received(receive->pass);
-  const auto arrived = node.take_effects();
-  ASSERT_EQ(arrived.size(), 3U);
-  EXPECT_NE(std::get_if<InstallBlock>(&arrived[0]), nullptr) << "before the step that needs it";
-  const auto* next = std::get_if<RunStep>(&arrived[1]);
-  ASSERT_NE(next, nullptr);
-  EXPECT_EQ(next->step, (StepId{1, Side::kItems, 2}));
-  node.step_finished({1, Side::kItems, 1});
-  EXPECT_EQ(node.place(), "epoch 1, stratum 1, part " + std::to_string(options.rotation.part(0, 1, 2)));
+TEST(Node, TheSumsOfATileTravelWhileTheNextTileIsSummed) {
+  NodeInSweep sweep({.ranks = 2});
+  // Round 0 has the narrow rows, rounds 1 and 2 the sums of the two tiles, and rounds 3 and 4 their results.
+  EXPECT_EQ(sweep.begun(plan_rounds({.sends_rows = false, .tiles = 2})), "S0S1");
+  EXPECT_EQ(sweep.finished(0), "I0S2");
+  EXPECT_EQ(sweep.finished(1), "X1");
+  EXPECT_EQ(sweep.finished(2), "X2");
+  EXPECT_EQ(sweep.exchanged(1), "I1S3");
+  EXPECT_EQ(sweep.finished(3), "X3");
+  EXPECT_EQ(sweep.exchanged(2), "I2S4");
+  EXPECT_EQ(sweep.finished(4), "X4");
+  EXPECT_EQ(sweep.exchanged(3), "I3");
+  EXPECT_EQ(sweep.exchanged(4), "I4");
+  for (const std::uint32_t round : {0U, 1U, 2U, 3U}) EXPECT_EQ(sweep.installed(round), "");
+  EXPECT_EQ(sweep.installed(4), "B");
+}
+
+TEST(Node, APartTravelsWhileTheNextIsTrained) {
+  NodeInSweep sweep({.ranks = 3, .has_two_sweeps = false});
+  EXPECT_EQ(sweep.begun(plan_rounds(Rotation{3, 2, 1})), "S0S1") << "both parts of the first stratum are here";
+  EXPECT_EQ(sweep.finished(0), "X0") << "the part of round 2 is not here";
+  EXPECT_EQ(sweep.exchanged(0), "I0S2");
+  EXPECT_EQ(sweep.finished(1), "X1");
+  EXPECT_EQ(sweep.node().place(), "epoch 1, round 2");
+}
+
+TEST(Node, ASoleWorkerExchangesNothing) {
+  NodeInSweep sweep({.has_two_sweeps = false});
+  EXPECT_EQ(sweep.begun(plan_rounds(Rotation{1, 2, 1})), "S0S1");
+  EXPECT_EQ(sweep.finished(0), "I0");
+  EXPECT_EQ(sweep.finished(1), "I1");
+  EXPECT_EQ(sweep.installed(0), "");
+  EXPECT_EQ(sweep.installed(1), "M");
 }
 
 TEST(Heartbeat, TextRoundTripsAndNonsenseIsNothing) {
