@@ -92,7 +92,7 @@ class MirroringWay final : public ShardedWay {
     if (!(is_fetched() ? team().any(is_needed) : is_needed)) return;
     if (!is_fetched()) return visit(run_.home().own, columns.table().buffer());
     for (std::uint32_t round = 0; round < columns.routes().size(); ++round) {
-      const Route& route = columns.routes()[round];
+      const RowRoute& route = columns.routes()[round];
       columns.table().unpack_listed(move_now(route, run_.other(home).store).data(), route.received.rows());
       if (is_needed) visit(own_rows_of(home, round), columns.table().buffer());
     }
@@ -140,9 +140,9 @@ class MirroringWay final : public ShardedWay {
     TableShards shards;
     std::uint32_t rounds = 1;
     bool exchanges = true;
-    std::vector<Route> to_replicas;  ///< By round, in the replicated layout.
-    std::vector<RowList> wide;       ///< By round, its own wide rows.
-    std::uint64_t sent_floats = 0;   ///< In the last sweep.
+    std::vector<RowRoute> to_replicas;  ///< By round, in the replicated layout.
+    std::vector<RowList> wide;          ///< By round, its own wide rows.
+    std::uint64_t sent_floats = 0;      ///< In the last sweep.
   };
 
   [[nodiscard]] bool is_fetched() const noexcept { return run_.sharding.fetch_rounds > 0; }
@@ -162,7 +162,7 @@ class MirroringWay final : public ShardedWay {
     return rows_of_round(dealt(side).shards, run_.sharding.rank, round);
   }
   /// Returns the route of a round of narrow rows.
-  [[nodiscard]] const Route& route_of(Side side, std::uint32_t round) const {
+  [[nodiscard]] const RowRoute& route_of(Side side, std::uint32_t round) const {
     if (!run_.has_mirrors()) return dealt(side).to_replicas[round];
     return mirrors(is_fetched() ? other_side(side) : side).routes()[round];
   }
@@ -224,7 +224,7 @@ class MirroringWay final : public ShardedWay {
   BackendFloats totals_{run_.backend, "Gram matrices"};
   SampledRows sampled_;
   RowStore pool_;  ///< The sampled rows.
-  Route to_pool_;
+  RowRoute to_pool_;
   std::optional<NegativeSamples> samples_;
   std::unique_ptr<RowSweep> sweep_;
 };
@@ -292,7 +292,7 @@ void MirroringWay::fill_mirrors() {
     for (std::uint32_t tile = 0; has_wide_rows(side) && tile < wide_->tiles(); ++tile)
       wide_->write(tile, move_now(wide_->route(tile), owners).data());
     if (!run_.has_mirrors() || is_fetched() || !dealt(side).exchanges) continue;
-    for (const Route& route : mirrors(side).routes())
+    for (const RowRoute& route : mirrors(side).routes())
       copies_of(side).unpack_listed(move_now(route, owners).data(), route.received.rows());
   }
   are_filled_ = true;
@@ -521,7 +521,7 @@ void MirroringWay::compare_mirrors(std::uint32_t epoch) {
   };
   for (const Side side : kSides) {
     const auto index = static_cast<std::size_t>(side);
-    const auto add_route = [&](const Route& route, const RowStore& copies) {
+    const auto add_route = [&](const RowRoute& route, const RowStore& copies) {
       add_listed(run_.table(side).store, route.sent, route.shape.to, sent.at(index));
       add_listed(copies, route.received, route.shape.from, held.at(index));
     };

@@ -37,7 +37,7 @@ class Mirrors {
   /// Returns held-out ratings with rows of the table as their items. The mirrors must be kept ones of the items.
   [[nodiscard]] HeldOut with_rows_as_items(const HeldOut& part) const;
   /// There is a route for each round of the sweep that writes the matrix, or if the mirrors are fetched, that reads it.
-  [[nodiscard]] const std::vector<Route>& routes() const noexcept { return routes_; }
+  [[nodiscard]] const std::vector<RowRoute>& routes() const noexcept { return routes_; }
 
  private:
   [[nodiscard]] RowsByPeer ask_owners(const data::Team& team, std::span<const RowIndex> rows, const auto& note) const;
@@ -47,7 +47,7 @@ class Mirrors {
   bool is_fetched_;
   std::vector<std::shared_ptr<const std::vector<RowIndex>>> rows_;
   RowStore table_;
-  std::vector<Route> routes_;
+  std::vector<RowRoute> routes_;
 };
 
 /// Returns the rows of the other side that the own rows of `side` name, also in held-out ratings. If these are nearly

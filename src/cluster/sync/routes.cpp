@@ -6,8 +6,8 @@
 namespace concerto {
 namespace {
 
-Route route_from(const RowStore& source, std::vector<RowIndex> sent, std::vector<RowRange> parts,
-                 const RowStore& destination, const RowsByPeer& received) {
+RowRoute route_from(const RowStore& source, std::vector<RowIndex> sent, std::vector<RowRange> parts,
+                    const RowStore& destination, const RowsByPeer& received) {
   std::vector<RowIndex> rows;
   std::vector<RowIndex> sizes;
   for (const std::vector<RowIndex>& list : received) {
@@ -30,15 +30,15 @@ std::vector<RowIndex> join_lists(const RowsByPeer& lists, std::vector<RowRange>&
   return rows;
 }
 
-Route make_route(const RowStore& source, const RowsByPeer& sent, const RowStore& destination,
-                 const RowsByPeer& received) {
+RowRoute make_route(const RowStore& source, const RowsByPeer& sent, const RowStore& destination,
+                    const RowsByPeer& received) {
   std::vector<RowRange> parts;
   std::vector<RowIndex> rows = join_lists(sent, parts);
   return route_from(source, std::move(rows), std::move(parts), destination, received);
 }
 
-Route route_to_all(const RowStore& source, const TableShards& shards, const ShardedOptions& sharding,
-                   std::span<const RowIndex> rows, const RowStore& destination) {
+RowRoute route_to_all(const RowStore& source, const TableShards& shards, const ShardedOptions& sharding,
+                      std::span<const RowIndex> rows, const RowStore& destination) {
   const bool is_replica = &source == &destination;
   std::vector<RowIndex> own;
   RowsByPeer received(sharding.ranks);

@@ -14,7 +14,7 @@ namespace concerto {
 /// A list of rows for each worker.
 using RowsByPeer = std::vector<std::vector<RowIndex>>;
 
-struct Route {
+struct RowRoute {
   RowList sent;      ///< The row of the source matrix for each row of the outgoing array.
   RowList received;  ///< The row of the destination for each row of the incoming array.
   RoundShape shape;
@@ -25,12 +25,12 @@ struct Route {
 [[nodiscard]] std::vector<RowIndex> join_lists(const RowsByPeer& lists, std::vector<RowRange>& parts);
 
 /// `sent` has rows of `source`, and `received` rows of `destination`.
-[[nodiscard]] Route make_route(const RowStore& source, const RowsByPeer& sent, const RowStore& destination,
-                               const RowsByPeer& received);
+[[nodiscard]] RowRoute make_route(const RowStore& source, const RowsByPeer& sent, const RowStore& destination,
+                                  const RowsByPeer& received);
 /// Returns the route by which every worker gets `rows`, which ascend, at the beginning of `destination`. If that is
 /// `source` itself, they keep their numbers.
-[[nodiscard]] Route route_to_all(const RowStore& source, const TableShards& shards, const ShardedOptions& sharding,
-                                 std::span<const RowIndex> rows, const RowStore& destination);
+[[nodiscard]] RowRoute route_to_all(const RowStore& source, const TableShards& shards, const ShardedOptions& sharding,
+                                    std::span<const RowIndex> rows, const RowStore& destination);
 
 /// Sends `lists[k]` to worker k, and returns the list from each worker.
 [[nodiscard]] RowsByPeer exchange_lists(const data::Team& team, const RowsByPeer& lists);

@@ -54,7 +54,7 @@ void ShardedWay::run_rounds_now(std::uint32_t epoch, Side side) {
   }
 }
 
-std::span<const float> ShardedWay::move_now(const Route& route, const RowStore& source) {
+std::span<const float> ShardedWay::move_now(const RowRoute& route, const RowStore& source) {
   Transfer& buffer = transfers_.front();
   source.pack_listed(route.sent.rows(), buffer.lay_out(route.shape, run_.is_in_place()).data());
   buffer.release();
@@ -67,7 +67,7 @@ RowStore ShardedWay::fetch_items(RowRange rows) {
   const RowStore& own = run_.items.store;
   RowStore batch = RowStore::zeros(run_.backend, {rows.size(), run_.options.rank, run_.objective.biases});
   const std::vector<RowIndex> all = rows_where({&rows, 1}, [](RowIndex) { return true; });
-  const Route route = route_to_all(own, run_.plan.items, run_.sharding, all, batch);
+  const RowRoute route = route_to_all(own, run_.plan.items, run_.sharding, all, batch);
   batch.unpack_listed(move_now(route, own).data(), route.received.rows());
   return batch;
 }

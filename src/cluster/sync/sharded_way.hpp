@@ -60,7 +60,7 @@ class ShardedWay : public TrainingStrategy {
   [[nodiscard]] virtual bool has_plain_user_entries() const { return false; }
 
   /// Moves rows outside the rounds of a sweep, and returns them in packed form. All workers call this together.
-  std::span<const float> move_now(const Route& route, const RowStore& source);
+  std::span<const float> move_now(const RowRoute& route, const RowStore& source);
   [[nodiscard]] const data::Team& team() const noexcept { return link_.team; }
 
   std::vector<SweepRound> rounds_;

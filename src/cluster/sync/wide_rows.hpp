@@ -35,7 +35,7 @@ class WideRows {
   [[nodiscard]] std::uint32_t tiles() const noexcept { return static_cast<std::uint32_t>(tiles_.size()); }
   [[nodiscard]] std::uint32_t passes() const noexcept { return passes_; }
   /// Returns the route by which a tile is filled from the owners' matrix, and takes up what has come by it.
-  [[nodiscard]] const Route& route(std::uint32_t tile) const { return tiles_[tile].from_owners; }
+  [[nodiscard]] const RowRoute& route(std::uint32_t tile) const { return tiles_[tile].from_owners; }
   void write(std::uint32_t tile, const float* packed);
   /// Returns the rows in the order of `table`.
   [[nodiscard]] const std::shared_ptr<const std::vector<RowIndex>>& rows() const noexcept { return rows_; }
@@ -51,7 +51,7 @@ class WideRows {
   struct Tile {
     RowRange rows;                 ///< In the table.
     std::vector<RowRange> slices;  ///< By owner, counted from the tile's first row.
-    Route from_owners;             ///< Its parts are also those of `places`, and of the results.
+    RowRoute from_owners;          ///< Its parts are also those of `places`, and of the results.
     RowList places;                ///< For each row that `from_owners` sends, its place in the own slice.
     RowList own;                   ///< The own slice, in the owners' matrix.
     RowList numbers;               ///< The same by the rows' numbers.
