@@ -63,9 +63,11 @@ std::span<const RowIndex> order_of_ties(const TrainOptions& options, const Datas
 
 EpochMeasures::EpochMeasures(TrainingRun& run) : run_(run), item_order_(order_of_ties(run.options, run.data)) {}
 
-/// One process has a table summed at once; several add up its chunks, along the same tree as a backend does.
+/// One process has a table summed at once; several add up its chunks, along the same tree as a backend does. So does a
+/// sole worker that fetches its mirrors, because it visits its rows in several rounds.
 RowIndex EpochMeasures::rows_of_sum(const TableShards& shards) const noexcept {
-  return run_.sharding.ranks == 1 ? std::max<RowIndex>(shards.rows, 1) : chunk_rows(shards.rows);
+  const bool is_at_once = run_.sharding.ranks == 1 && run_.sharding.fetch_rounds == 0;
+  return is_at_once ? std::max<RowIndex>(shards.rows, 1) : chunk_rows(shards.rows);
 }
 
 std::size_t EpochMeasures::sums_of(const TableShards& shards) const noexcept {
