@@ -92,14 +92,11 @@ void ShardedWay::visit_all_items(const VisitItems& visit) {
 /// The batches are copies, because the matrix may have gaps for the items of other workers.
 void ShardedWay::visit_own_items(const VisitItems& visit) {
   const RowStore& own = run_.items.store;
-  BackendFloats packed(run_.backend, "a batch of items");
   for (const RowRange bounds : cut_batches(run_.plan.items.rows, own.row_floats() * sizeof(float))) {
     for (const RowRange rows : rows_within(run_.items.own, bounds)) {
       RowStore table = RowStore::zeros(run_.backend, {rows.size(), run_.options.rank, run_.objective.biases});
-      const std::span<float> values = packed.resize(rows.size() * own.row_floats());
-      own.pack(std::array{RowRun{rows}}, values.data());
-      const RowList all = table.list(std::ranges::to<std::vector>(std::views::iota(RowIndex{0}, rows.size())));
-      table.unpack_listed(values.data(), all.rows());
+      const RowList listed = own.list(std::ranges::to<std::vector>(std::views::iota(rows.begin, rows.end)));
+      table.unpack(own.read_listed(listed.rows()).floats().data(), std::array{RowRun{{0, rows.size()}}});
       visit(rows, table.buffer(), nullptr);
       run_.advance(1);
     }
