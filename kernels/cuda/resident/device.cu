@@ -44,6 +44,10 @@ __global__ void add_parts(const float* parts, std::uint64_t stride, std::uint64_
                           float* total) {
   const std::uint64_t at = std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x;
   if (at >= size) return;
+  if (count == 1 && !adds) {  // A sum would change the bits of -0, and of encoded rows that look like NaN.
+    total[at] = parts[at];
+    return;
+  }
   double sum = adds ? total[at] : 0.0;
   for (std::uint64_t part = 0; part < count; ++part) sum += parts[part * stride + at];
   total[at] = static_cast<float>(sum);
