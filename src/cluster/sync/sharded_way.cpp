@@ -37,11 +37,14 @@ void ShardedWay::run_step(const StepId& step) {
   Transfer& buffer = transfer(step);
   compute(step, buffer.lay_out(shape_of(step.round), run_.is_in_place()));
   buffer.release();
+  awaited_[step.round % kRoundsInFlight] = step;
   run_.advance(1);
 }
 
 void ShardedWay::install(const StepId& step) {
-  if (!transfer(step).is_awaited()) return;
+  std::optional<StepId>& awaited = awaited_[step.round % kRoundsInFlight];
+  if (awaited != step) return;
+  awaited.reset();
   take_up(step, transfer(step).acquire());
   run_.advance(1);
 }

@@ -2,9 +2,11 @@
 // owners and mirrors (mirroring_way.cpp), and SGD lets parts of one matrix circulate (rotating_way.cpp).
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -74,6 +76,7 @@ class ShardedWay : public TrainingStrategy {
 
   const WorkerLink& link_;
   std::vector<Transfer> transfers_;
+  std::array<std::optional<StepId>, kRoundsInFlight> awaited_;  ///< By buffer, its round until that is installed.
   CompressedMatrix seen_;  ///< The interactions of the own users, if rankings need them and the run has them otherwise.
 };
 

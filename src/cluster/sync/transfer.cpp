@@ -43,7 +43,6 @@ std::span<float> Transfer::lay_out(RoundShape shape, bool is_in_place) {
 }
 
 void Transfer::release() {
-  is_awaited_ = true;
   if (is_in_place_) {
     device_->record(*ready_);
     device_->record(*done_);  // The exchange records it again, if there is one.
@@ -69,7 +68,6 @@ StreamOrder Transfer::order() const {
 }
 
 std::span<float> Transfer::acquire() {
-  is_awaited_ = false;
   const std::span<float> incoming = floats_.floats().subspan(outgoing_);
   if (is_in_place_) device_->follow(*done_);
   if (is_staged() && shape_.to.size() > 1) copy_from_host(*backend_, std::span(staged_).subspan(outgoing_), incoming);

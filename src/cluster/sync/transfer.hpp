@@ -41,8 +41,6 @@ class Transfer {
   /// Returns the incoming array, and makes it visible to later backend work. Call this once the exchange is done, or
   /// in its place if no other worker has a piece.
   [[nodiscard]] std::span<float> acquire();
-  /// Returns whether a round has been released and not yet acquired.
-  [[nodiscard]] bool is_awaited() const noexcept { return is_awaited_; }
 
  private:
   [[nodiscard]] bool is_staged() const noexcept { return device_ != nullptr && !is_in_place_; }
@@ -52,7 +50,6 @@ class Transfer {
   Rank self_;
   RoundShape shape_;
   bool is_in_place_ = false;
-  bool is_awaited_ = false;
   std::size_t outgoing_ = 0;  ///< The number of floats, after which the incoming array begins.
   BackendFloats floats_;
   std::vector<float> staged_;
