@@ -165,9 +165,13 @@ class TeamRepair {
     rows = exchange_lists(team_, rows);
     values = team_.exchange(std::move(values));
     RowSet restored(shards.rows);
-    for (std::size_t member = 0; member < team_.size(); ++member) {
-      restored.add(rows[member]);
-      read_rows(values[member], rows[member], made(side));
+    const std::vector<std::uint8_t> are_exact = team_.gather<std::uint8_t>(factors_.are_mirrors_exact ? 1 : 0);
+    for (const int is_exact : {0, 1}) {  // The exact rows overwrite the others.
+      for (std::size_t member = 0; member < team_.size(); ++member) {
+        if (are_exact[member] != is_exact) continue;
+        restored.add(rows[member]);
+        read_rows(values[member], rows[member], made(side));
+      }
     }
     const RowLengths lengths = problem_.data.lengths(side);
     return rows_where(lost(side), [&](RowIndex row) { return !restored.contains(row) && lengths.count(row) > 0; });

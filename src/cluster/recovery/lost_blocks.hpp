@@ -29,6 +29,7 @@ struct SpreadFactors {
   /// Returns one of its other blocks.
   std::function<FactorTable(Side side, std::uint32_t block)> read_block{};
   MirrorCopy mirrors{};
+  bool are_mirrors_exact = false;  ///< Whether they are of the wanted epoch, and so are preferred to other members'.
   std::array<RowPriors*, 2> priors{};
 
   [[nodiscard]] std::vector<RowRange>& lost_rows(Side side) { return lost.at(static_cast<std::size_t>(side)); }

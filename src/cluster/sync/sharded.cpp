@@ -217,6 +217,7 @@ void ShardedTrainer::Impl::recompute_mirrored(std::uint32_t epoch, std::span<con
   };
   const bool is_best = run_.options.stop_after > 0 && run_.kept_mirrors.epoch == epoch;
   factors.mirrors = is_best || run_.last_mirrors.rows == nullptr ? run_.kept_mirrors : run_.last_mirrors;
+  factors.are_mirrors_exact = is_best;
   const auto made =
       recompute_lost_blocks({run_.backend, run_.data, run_.settled_options(), run_.sharding.home}, factors, team);
   for (const EpochBlock& block : own) holdings.save({block}, made.at(static_cast<std::size_t>(block.side)), {});
