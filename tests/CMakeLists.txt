@@ -152,7 +152,7 @@ concerto_test(launcher unit/launcher concerto_launcher concerto_node concerto_co
 target_sources(launcher_test PRIVATE support/inproc_network.cpp)
 set(cluster_libraries concerto_runtime concerto_cluster_train concerto_comm_inproc concerto_kernels_cpu concerto_kernels_reference)
 set(synchronous_folders unit/cluster/sync unit/cluster/checkpoint unit/cluster/recovery)
-concerto_test(cluster_sync "${synchronous_folders}" ${cluster_libraries})
+concerto_test(cluster_sync "${synchronous_folders};EXCEPT;unit/cluster/sync/gpu_test.cpp" ${cluster_libraries})
 concerto_test(cluster_async "unit/cluster/async;EXCEPT;unit/cluster/async/replication" ${cluster_libraries})
 concerto_test(cluster_control "unit/cluster;EXCEPT;${synchronous_folders};unit/cluster/async;unit/cluster/placement"
   ${cluster_libraries})
@@ -197,6 +197,8 @@ set(emulated_libraries ${program_files} concerto_relay concerto_config concerto_
   CLI11::CLI11 spdlog::spdlog)
 concerto_test(cli_cuda unit/cli/cuda ${emulated_libraries})
 add_dependencies(cli_cuda_test ${program_rooms})
+concerto_test_program(cluster_cuda unit/cluster/sync/gpu_test.cpp ${emulated_libraries} concerto_comm_inproc)
+add_dependencies(cluster_cuda_test ${program_rooms})
 add_executable(concerto-emulated ${PROJECT_SOURCE_DIR}/src/cli/main.cpp)
 target_link_libraries(concerto-emulated PRIVATE ${emulated_libraries} concerto_base)
 add_dependencies(concerto-emulated ${program_rooms})

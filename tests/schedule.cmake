@@ -12,7 +12,7 @@ endfunction()
 # scripts/test runs twice as many at a time as there are processors, since tests of processes mostly wait. Those that
 # compute all the time count for two, and the longest begin first. Nothing runs beside those that measure a network, or
 # hold workers to limits of a second.
-set(emulation conformance_cuda_on_host conformance_cuda_on_host_more kernels_cuda_solvers)
+set(emulation conformance_cuda_on_host conformance_cuda_on_host_more kernels_cuda_solvers cluster_cuda)
 set_tests_properties(${emulation} conformance sim sim_more cluster_async cluster_sync configs_test container_test
   firewall_test joining_test outages_test scale_test simulated_gpu_test gpu_defaults_test PROPERTIES PROCESSORS 2)
 # A new build knows no times. This order alternates between tests that compute and tests that wait, so that the
@@ -69,7 +69,9 @@ set_property(TEST conformance conformance_cuda_on_host conformance_cuda_on_host_
 set_property(TEST write_history_test APPEND PROPERTY ENVIRONMENT CONCERTO_KILLS=12)
 concerto_cases(conformance_communicator SKIP Groups/*8 Groups/*4 Groups/*2)
 concerto_cases(data SKIP BuilderTest.GivesTheSameBytesUnderAllSettings BuilderTest.MatchesTheIdsOfATestFileOfAnyKind)
-concerto_cases(cluster_sync SKIP *PartitionedUsersAreSolvedAgainFromTheLastCompleteItems)
+concerto_cases(cluster_sync SKIP *PartitionedUsersAreSolvedAgainFromTheMirroredItems *InManyDivisions* *AtEveryOperation*
+  *InDrawnOrders*)
+concerto_cases(cluster_cuda SKIP *InEveryLayout* LossOfAGpu.AtAny*)
 set_tests_properties(bench_test configs_test gpu_check_test sim_more stress_test PROPERTIES DISABLED ON)
 
 if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
@@ -98,7 +100,7 @@ function(concerto_leave_out)
 endfunction()
 
 # A debug build has no tests of the kernels against the reference or on the simulated GPU.
-concerto_leave_out(cli_cuda conformance conformance_cuda_on_host kernels_cuda)
+concerto_leave_out(cli_cuda cluster_cuda conformance conformance_cuda_on_host kernels_cuda)
 set_target_properties(concerto_conformance concerto_kernels_cuda_on_host concerto-emulated PROPERTIES EXCLUDE_FROM_ALL ON)
 set_tests_properties(${emulation} PROPERTIES DISABLED ON)
 

@@ -63,6 +63,10 @@ class RoundedGathers final : public Backend {
   }
 
   [[nodiscard]] std::unique_ptr<Buffer> gram(const Buffer& table) override { return inner_.gram(*rounded(&table)); }
+  [[nodiscard]] std::unique_ptr<Buffer> prepare_part(const Buffer& table, std::uint32_t rank,
+                                                     std::span<const float> packed) override {
+    return inner_.prepare_part(table, rank, packed);
+  }
   void solve_rows(const SolveStep& step) override {
     const auto fixed = rounded(step.fixed);
     SolveStep on_rounded = step;

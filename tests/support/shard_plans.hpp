@@ -13,7 +13,7 @@ inline ShardPlan plan_shards(const RowLengths& by_user, const RowLengths& by_ite
                              std::uint32_t rounds) {
   Lineup all(ranks);
   std::iota(all.begin(), all.end(), Rank{0});
-  return plan_shards_after(by_user, by_item, work, std::span(&all, 1), rounds);
+  return plan_shards_after({by_user, work}, {by_item, work}, std::span(&all, 1), rounds);
 }
 
 }  // namespace concerto

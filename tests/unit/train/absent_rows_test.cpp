@@ -59,7 +59,7 @@ void expect_same_items_without_most_users(const Objective& objective, SolverKind
   const FactorTable expected = solve(users, entries, nullptr);
 
   std::vector<RowIndex> places(kUsersOfSweep, kNoRow);
-  for (const RowIndex user : solver->sampled_rows(fixed, 2)) places[user] = 0;
+  for (const RowIndex user : solver->sampled_rows(fixed, 2).rows) places[user] = 0;
   std::vector<RowIndex> held;
   for (RowIndex user = 0; user < kUsersOfSweep; ++user) {
     if (places[user] == kNoRow && user % 10 != 0) continue;

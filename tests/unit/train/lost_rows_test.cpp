@@ -39,7 +39,7 @@ TEST(LostRowSolver, AreRegularizedTowardsTheirFeatures) {
     held.hold(kHeld);
     held.copy_rows(trained.users, kHeld, 0);
     const FactorTable solved =
-        make_completing_reader(*backend, data, options, Side::kUsers, std::move(held), trained.items)({0, kUsers});
+        make_completing_reader(*backend, data, options, Side::kUsers, held, trained.items)({0, kUsers});
     float error = 0.0F;
     for (RowIndex user = kHeld.end; user < kUsers; ++user) {
       for (std::size_t k = 0; k < options.rank; ++k)

@@ -2,6 +2,7 @@
 // by script.
 #pragma once
 
+#include <algorithm>
 #include <memory>
 #include <vector>
 
@@ -22,6 +23,7 @@ class RecordingBackend : public Backend {
 
   std::vector<Step> steps;
   unsigned orientations_loaded = 0;
+  RowIndex largest_table = 0;                     ///< The most rows of any table that was created.
   std::vector<const RowIndex*> entries_loaded;    ///< where the columns lie of each orientation, in ratings or grids
   std::vector<const RowIndex*> entries_measured;  ///< and of what predictions were compared with
   mutable std::uint64_t rows_read = 0;
@@ -35,6 +37,7 @@ class RecordingBackend : public Backend {
   std::unique_ptr<Buffer> create_table(const TableShape& shape) override {
     auto table = inner_->create_table(shape);
     tables_.push_back({table.get(), shape.rows});
+    largest_table = std::max(largest_table, shape.rows);
     return table;
   }
   void write_rows(Buffer& table, RowRange rows, const FactorTable& host) override {
@@ -62,6 +65,10 @@ class RecordingBackend : public Backend {
     return inner_->load_grid(by_user, by_item, counts);
   }
   std::unique_ptr<Buffer> gram(const Buffer& table) override { return inner_->gram(table); }
+  std::unique_ptr<Buffer> prepare_part(const Buffer& table, std::uint32_t rank,
+                                       std::span<const float> packed) override {
+    return inner_->prepare_part(table, rank, packed);
+  }
   void solve_rows(const SolveStep& step) override {
     RowIndex target_rows = 0;
     for (const auto& [table, rows] : tables_) {

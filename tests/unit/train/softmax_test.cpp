@@ -77,8 +77,9 @@ TEST(SoftmaxTraining, RowsHaveTheirFormAndCanBeComputedAgain) {
                 1e-5);
   }
   const FactorTable folded = fold_in_users(*backend, result.items, data.by_user(), options.objective);
-  const FactorTable solved = make_completing_reader(*backend, data, options, Side::kUsers,
-                                                    FactorTable::partial(result.users.shape()), result.items)({0, 120});
+  const FactorTable none = FactorTable::partial(result.users.shape());
+  const FactorTable solved =
+      make_completing_reader(*backend, data, options, Side::kUsers, none, result.items)({0, 120});
   for (const FactorTable* users : {&folded, &solved}) {
     for (RowIndex user = 0; user < 120; ++user) {
       const bool is_empty = user == 0 || user == 5;

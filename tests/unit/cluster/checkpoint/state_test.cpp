@@ -76,18 +76,6 @@ struct TrainingStates : ::testing::Test {
     EXPECT_EQ(one.mean, other.mean);
     EXPECT_EQ(one.converged, other.converged);
   }
-  /// False where the run has fewer exchanges.
-  static bool cut_off(test::Ranks& ranks, int exchanges) {
-    ranks.tamper = [exchanges](Rank rank, Exchange&) mutable {
-      if (rank == 0 && exchanges-- == 0) throw Error(ErrorCode::kIo, "lost");
-    };
-    try {
-      ranks.run();
-    } catch (const Error&) {
-      return true;
-    }
-    return false;
-  }
   [[nodiscard]] double loss_of(const TrainResult& result, const Objective& without_mean) const {
     ThreadPool pool(1);
     const auto backend = make_cpu_backend(pool);
@@ -194,10 +182,45 @@ TEST_F(TrainingStates, ARankLeftAloneHasWhatAStopWouldHaveLeft) {
   }
 }
 
+TEST_F(TrainingStates, ARankLeftAloneWithSummedSystemsHasItsLastCompleteEpoch) {
+  test::Case c = cases()["exact"];
+  c.layout = test::summed_systems();
+  for (int exchanges = 20; exchanges < 28; ++exchanges) {
+    test::Ranks ranks(c, 3, 2);
+    ASSERT_TRUE(cut_off(ranks, exchanges));
+    const Salvage salvage = ranks.member(1).trainer->salvage();
+    EXPECT_EQ(salvage.remade_users, 0U);
+    test::Case shorter = c;
+    shorter.options.epochs = static_cast<std::uint32_t>(ranks.member(1).epochs.size());
+    test::Ranks undisturbed(shorter, 3, 2);
+    undisturbed.run();
+    expect_same(salvage.result, undisturbed.joined_result());
+  }
+}
+
+TEST_F(TrainingStates, PartitionedWorkersResumeTheStateOfOneProcess) {
+  for (const char* name : {"momentum", "early"}) {
+    test::Case c = cases()[name];
+    AllStates taker(c);
+    const TrainResult whole = alone(c, {std::nullopt, &taker});
+    const std::vector<ShardedOptions> layouts = test::partitioned_layouts(c.options);
+    for (std::size_t k = 0; k < layouts.size(); ++k) {
+      const TrainingState& state = taker.states[k % taker.states.size()];
+      SCOPED_TRACE(name + (" after epoch " + std::to_string(state.course.epoch)) + ", " + test::describe(layouts[k]));
+      c.layout = layouts[k];
+      c.layout.ranks = 3;
+      const ShardPlan plan = shard_plan(data, c.options, c.layout);
+      c.continuity = [&](Rank rank) { return Continuity{test::own_part(state, plan, rank), nullptr}; };
+      test::Ranks ranks(c, 3);
+      ranks.run();
+      test::expect_near_run(ranks.joined_result(), whole);
+    }
+  }
+}
+
 TEST_F(TrainingStates, UsersThatWereApartAreMadeAnewNoWorseThanTheyWere) {
-  std::vector<test::Case> apart = {cases()["exact"], cases()["sgd"], cases()["sgd"]};
-  apart[0].collective = Collective::kGrams;
-  apart[2].options.nonnegative = true;
+  std::vector<test::Case> apart = {cases()["sgd"], cases()["sgd"]};
+  apart[1].options.nonnegative = true;
   for (test::Case& c : apart) {
     c.options.epochs = 100;
     test::Ranks ranks(c, 3);

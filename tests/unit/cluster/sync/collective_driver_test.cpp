@@ -7,6 +7,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "cluster/run/sizing/traffic.hpp"
 #include "comm/communicators.hpp"
 #include "compute/backends.hpp"
 #include "support/inproc_communicator.hpp"
@@ -37,10 +38,15 @@ TrainOptions sgd_options_of(std::uint32_t epochs) {
   return options;
 }
 
-std::vector<std::pair<TrainOptions, Collective>> each_way(std::uint32_t epochs) {
-  return {{options_of(epochs), Collective::kFactors},
-          {options_of(epochs), Collective::kGrams},
-          {sgd_options_of(epochs), Collective::kFactors}};
+std::vector<std::pair<TrainOptions, ShardedOptions>> each_way(std::uint32_t epochs) {
+  ShardedOptions mirrored{.is_partitioned = true, .wide_above = 25, .sums_systems = true, .wide_tiles = 2};
+  ShardedOptions fetched = mirrored;
+  fetched.fetch_rounds = 2;
+  return {{options_of(epochs), {}},
+          {options_of(epochs), test::summed_systems()},
+          {options_of(epochs), mirrored},
+          {options_of(epochs), fetched},
+          {sgd_options_of(epochs), {}}};
 }
 
 struct Ended {
@@ -53,7 +59,7 @@ struct Ended {
 std::vector<Ended> run_ranks(const Dataset& data, const TrainOptions& options, Rank ranks, const CommLimits& limits,
                              const std::function<void(InprocGroup&)>& during = {}, std::stop_token stop = {},
                              const std::function<void(Rank, TrainOptions&)>& change = {},
-                             Collective collective = Collective::kFactors, const std::filesystem::path& versions = {}) {
+                             const ShardedOptions& layout = {}, const std::filesystem::path& versions = {}) {
   InprocGroup group = make_inproc_group(ranks, limits);
   std::vector<Ended> ended(ranks);
   {
@@ -64,7 +70,11 @@ std::vector<Ended> run_ranks(const Dataset& data, const TrainOptions& options, R
         const auto backend = make_cpu_backend(pool);
         TrainOptions own = options;
         if (change) change(r, own);
-        const ShardedOptions sharding{r, ranks, 4, 2, collective};
+        ShardedOptions sharding = layout;
+        sharding.rank = r;
+        sharding.ranks = ranks;
+        sharding.rounds = 4;
+        sharding.digest_every = 2;
         ShardedTrainer trainer(*backend, data, nullptr, nullptr, own, std::nullopt, sharding);
         RankRun run;
         run.node = node_options(own, sharding);
@@ -87,8 +97,18 @@ std::vector<Ended> run_ranks(const Dataset& data, const TrainOptions& options, R
   return ended;
 }
 
-std::vector<Ended> run_ranks(const Dataset& data, const TrainOptions& options, Rank ranks, Collective collective) {
-  return run_ranks(data, options, ranks, {}, {}, {}, {}, collective);
+std::vector<Ended> run_in_layout(const Dataset& data, const TrainOptions& options, Rank ranks,
+                                 const ShardedOptions& layout) {
+  return run_ranks(data, options, ranks, {}, {}, {}, {}, layout);
+}
+
+TrainResult joined_result_of(const std::vector<Ended>& ended) {
+  std::vector<TrainResult> results;
+  for (const Ended& rank : ended) {
+    if (rank.outcome.failure) throw Error(ErrorCode::kIo, rank.outcome.failure->message);
+    results.push_back(rank.result.value());
+  }
+  return test::join_results(results);
 }
 
 TEST(RankDriver, RanksAsThreadsTrainTheModelOfOneProcess) {
@@ -114,18 +134,18 @@ TEST(RankDriver, RanksAsThreadsTrainTheModelOfOneProcess) {
 TEST(RankDriver, LogsOfVersionsEndAtTheResult) {
   const Dataset data = planted_data(700, 300);
   const auto folder = std::filesystem::path(::testing::TempDir()) / "rank-driver-versions";
-  for (const auto& [options, collective] : each_way(3)) {
-    SCOPED_TRACE(static_cast<int>(options.solver) * 10 + static_cast<int>(collective));
+  for (const auto& [options, layout] : each_way(3)) {
+    SCOPED_TRACE(test::describe(layout));
     std::filesystem::remove_all(folder);
-    const auto ended = run_ranks(data, options, 3, {}, {}, {}, {}, collective, folder);
-    for (const Ended& rank : ended) ASSERT_TRUE(rank.result) << rank.outcome.failure->message;
+    const auto ended = run_ranks(data, options, 3, {}, {}, {}, {}, layout, folder);
+    const TrainResult result = joined_result_of(ended);
     VersionHistory history(folder);
     ASSERT_FALSE(history.times().empty());
     history.advance(history.times().front());
-    EXPECT_FALSE(same_bytes(history.users(), ended[0].result->users));
+    EXPECT_FALSE(same_bytes(history.users(), result.users));
     history.advance(history.times().back());
-    EXPECT_TRUE(same_bytes(history.users(), ended[0].result->users));
-    EXPECT_TRUE(same_bytes(history.items(), ended[0].result->items));
+    EXPECT_TRUE(same_bytes(history.users(), result.users));
+    EXPECT_TRUE(same_bytes(history.items(), result.items));
   }
   std::filesystem::remove_all(folder);
 }
@@ -142,7 +162,7 @@ TEST(RankDriver, BytesSentAreTheLeastForARingAndWhatSumsTake) {
   EXPECT_LE(sent, rows + rows / 20);
 }
 
-TEST(RankDriver, RanksAsThreadsRotateAsRanksInOneThreadDo) {
+TEST(RankDriver, RanksAsThreadsRotateAsRanksThatTakeTurnsDo) {
   for (const Dataset& data : {planted_data(700, 300), planted_data(70, 3, 0.9)}) {
     const TrainOptions options = sgd_options_of(5);
     for (const Rank ranks : {1U, 2U, 4U}) {
@@ -180,7 +200,7 @@ TEST(RankDriver, BytesSentByARotationAreTheLeastAndWhatSumsTake) {
   EXPECT_LE(sent_at_end, (ranks - 1) * user_bytes * 21 / 20);
 }
 
-TEST(RankDriver, RanksAsThreadsSumPartialsAsRanksInOneThreadDo) {
+TEST(RankDriver, RanksAsThreadsSolveFromSumsAndMirrorsAsRanksThatTakeTurnsDo) {
   const Dataset ratings = planted_data(700, 90);
   const Dataset clicks = planted_data(700, 90, 0.1, false);
   for (const Dataset* data : {&ratings, &clicks}) {
@@ -190,16 +210,15 @@ TEST(RankDriver, RanksAsThreadsSumPartialsAsRanksInOneThreadDo) {
       options.objective.biases = false;
     }
     for (const Rank ranks : {1U, 2U, 4U}) {
-      SCOPED_TRACE(std::to_string(ranks) + " ranks");
-      test::Ranks alone({data, nullptr, nullptr, options, 2, Collective::kGrams}, ranks, 4);
-      alone.run();
-      const TrainResult expected = alone.member(0).trainer->finish();
-      const auto ended = run_ranks(*data, options, ranks, Collective::kGrams);
-      for (const Ended& rank : ended) {
-        ASSERT_TRUE(rank.result) << rank.outcome.failure->message;
-        EXPECT_TRUE(same_bytes(rank.result->users, expected.users));
-        EXPECT_TRUE(same_bytes(rank.result->items, expected.items));
-        EXPECT_EQ(rank.outcome.epochs.back().loss, alone.member(0).epochs.back().loss);
+      for (const auto& [way, layout] : each_way(4)) {
+        if (!layout.has_wide_rows()) continue;
+        SCOPED_TRACE(std::to_string(ranks) + " ranks, " + test::describe(layout));
+        test::Ranks in_turns({data, nullptr, nullptr, options, 2, layout}, ranks, 4);
+        in_turns.run();
+        const TrainResult expected = in_turns.joined_result();
+        const TrainResult result = joined_result_of(run_in_layout(*data, options, ranks, layout));
+        EXPECT_TRUE(test::same_factors(result, expected));
+        EXPECT_EQ(result.final_loss, expected.final_loss);
       }
     }
   }
@@ -207,28 +226,29 @@ TEST(RankDriver, RanksAsThreadsSumPartialsAsRanksInOneThreadDo) {
 
 TEST(RankDriver, BytesSentWithPartialsAreThosePredictedAndWhatSumsTake) {
   const Dataset data = planted_data(9000, 64, 0.05);
-  const TrainOptions options = options_of(2);
+  const TrainOptions options = options_of(3);
   const Rank ranks = 3;
-  std::uint64_t sent = 0;
-  std::uint64_t sent_at_end = 0;
-  for (const Ended& rank : run_ranks(data, options, ranks, Collective::kGrams)) {
-    sent += rank.outcome.bytes_sent.front();
-    sent_at_end += rank.outcome.bytes_sent_at_end;
+  ShardedOptions layout = test::summed_systems();
+  layout.is_partitioned = true;
+  double sent = 0.0;
+  double sent_at_end = 0.0;
+  for (const Ended& rank : run_in_layout(data, options, ranks, layout)) {
+    sent += static_cast<double>(rank.outcome.bytes_sent.back());  // The first epoch also fills the mirrors.
+    sent_at_end += static_cast<double>(rank.outcome.bytes_sent_at_end);
   }
-  const CollectiveBytes bytes = collective_bytes(9000, 64, options, ranks);
-  EXPECT_GE(sent, ranks * bytes.grams_epoch - ranks);
-  EXPECT_LE(sent, ranks * bytes.grams_epoch * 5 / 4);  // sums of 141 chunks of users are seen at this size
-  EXPECT_LT(5 * sent, ranks * bytes.factors_epoch);
-  EXPECT_GE(sent_at_end, ranks * bytes.grams_end - ranks);
-  EXPECT_LE(sent_at_end, ranks * bytes.grams_end * 21 / 20);
+  const double predicted = ranks * predict_traffic(JobShape(data), options, layout, ranks).sent_bytes;
+  EXPECT_GE(sent, predicted);
+  EXPECT_LE(sent, 1.25 * predicted);  // sums of 141 chunks of users are seen at this size
+  EXPECT_LT(5 * sent, ranks * predict_traffic(JobShape(data), options, {}, ranks).sent_bytes);
+  EXPECT_LT(sent_at_end, 0.05 * predicted) << "the rows of the result stay with their owners";
 }
 
 TEST(RankDriver, ARequestToStopOnOneRankEndsAllAlike) {
   const Dataset data = planted_data();
   std::stop_source stop;
   stop.request_stop();
-  for (const auto& [options, collective] : each_way(1000)) {
-    for (const Ended& rank : run_ranks(data, options, 3, {}, {}, stop.get_token(), {}, collective)) {
+  for (const auto& [options, layout] : each_way(1000)) {
+    for (const Ended& rank : run_ranks(data, options, 3, {}, {}, stop.get_token(), {}, layout)) {
       ASSERT_TRUE(rank.result);
       EXPECT_TRUE(rank.result->was_stopped);
       EXPECT_EQ(rank.result->kept_epoch, 1U);
@@ -238,9 +258,9 @@ TEST(RankDriver, ARequestToStopOnOneRankEndsAllAlike) {
 
 TEST(RankDriver, ARankWhoseConnectionsEndEndsTheRunForAll) {
   const Dataset data = planted_data();
-  for (const auto& [options, collective] : each_way(1'000'000)) {
+  for (const auto& [options, layout] : each_way(1'000'000)) {
     const auto cut = [](InprocGroup& group) { group.faults->cut(1); };
-    const auto ended = run_ranks(data, options, 3, {}, cut, {}, {}, collective);
+    const auto ended = run_ranks(data, options, 3, {}, cut, {}, {}, layout);
     for (Rank r = 0; r < 3; ++r) {
       ASSERT_TRUE(ended[r].outcome.failure) << "rank " << r;
       EXPECT_EQ(ended[r].gave_up, "");  // who is to blame is for the group to say

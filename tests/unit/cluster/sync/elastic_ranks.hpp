@@ -8,6 +8,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <numeric>
 #include <optional>
 #include <span>
 #include <string>
@@ -20,15 +21,18 @@
 
 #include "concerto/base/error.hpp"
 
+#include "cluster/placement/range_balancer.hpp"
 #include "cluster/sync/strong_training.hpp"
 #include "comm/communicators.hpp"
+#include "comm/nccl/device_collectives.hpp"
 #include "compute/backends.hpp"
+#include "job_cases.hpp"
 #include "support/inproc_communicator.hpp"
 
 namespace concerto::test {
 
 /// Shows each operation's tag before it begins. Expects that sums are given only when replicas have come.
-class TappedCommunicator final : public Communicator {
+class TappedCommunicator : public Communicator {
  public:
   TappedCommunicator(Communicator& inner, std::function<void(const OperationTag&)> tap)
       : inner_(&inner), tap_(std::move(tap)) {}
@@ -67,14 +71,40 @@ class TappedCommunicator final : public Communicator {
   OperationTag last_;
 };
 
+/// Exchanges the memory of simulated GPUs, which the host can reach as long as their streams are not late.
+class InPlaceCommunicator final : public TappedCommunicator, public DeviceCollectives {
+ public:
+  using TappedCommunicator::TappedCommunicator;
+  OperationHandle exchange_in_place(const OperationTag& tag, const Pieces& pieces, StreamOrder /*order*/) override {
+    return exchange(tag, pieces);
+  }
+  OperationHandle agree_on_rounds(const OperationTag& tag, std::uint32_t /*rounds*/,
+                                  std::span<const std::uint64_t> /*digests*/) override {
+    return barrier(tag);
+  }
+  // Synchronous training calls none of these four.
+  OperationHandle all_gather_in_place(const OperationTag&, std::span<std::byte>, StreamOrder) override { return {}; }
+  OperationHandle all_to_all_in_place(const OperationTag&, std::span<const std::span<const std::byte>>,
+                                      std::span<std::byte>, StreamOrder) override {
+    return {};
+  }
+  OperationHandle send_in_place(const OperationTag&, Rank, std::span<const std::byte>, StreamOrder) override {
+    return {};
+  }
+  OperationHandle receive_in_place(const OperationTag&, Rank, std::span<std::byte>, StreamOrder) override { return {}; }
+  [[nodiscard]] std::string_view host_transport() const noexcept override { return name(); }
+  [[nodiscard]] bool is_waiting_for_peers() const noexcept override { return false; }
+};
+
 struct ElasticCase {
   const Dataset* data = nullptr;
   SharedHeldOut held_out;  ///< as test part and as validation part
   TrainOptions options;
-  Collective collective = Collective::kFactors;
+  ShardedOptions layout{};  ///< `ElasticRanks` sets the position, the workers, the rounds and `digest_every`.
   std::uint32_t replicas = 2;
-  bool is_partitioned = false;
-  bool has_device_memory = false;  ///< Like a GPU, the reference backend keeps tables of its own.
+  std::function<std::unique_ptr<Backend>()> backend{};  ///< If it is empty, the workers use the CPU.
+  std::optional<WarmStart> warm_start{};                ///< Only the initial workers have it.
+  bool is_in_place = false;                             ///< Whether simulated GPUs exchange their own memory.
 };
 
 /// Asks for the state of every epoch.
@@ -95,6 +125,28 @@ struct RosterFate {
   bool adjourns = false;  ///< the last member knows of a newer roster
 };
 
+inline RosterFate cut_at_operation(Rank victim, std::uint64_t count) {
+  return {victim, [count](const OperationTag&) mutable { return count-- == 0; }};
+}
+
+inline bool is_exchange_of_sums(const OperationTag& tag) {
+  return tag.purpose == Purpose::kEpochSums && tag.index == 0;
+}
+
+/// Returns the numbers of the operations in which a worker gives its sums.
+inline std::vector<std::uint64_t> ends_of_epochs(std::span<const OperationTag> operations) {
+  std::vector<std::uint64_t> ends;
+  for (std::size_t k = 0; k < operations.size(); ++k) {
+    if (is_exchange_of_sums(operations[k])) ends.push_back(k);
+  }
+  return ends;
+}
+
+/// Cuts the victim off before it gives its sums of that epoch. The sums of the result count as one more epoch.
+inline RosterFate cut_at_sums(Rank victim, std::uint32_t epoch) {
+  return {victim, [epoch](const OperationTag& tag) mutable { return is_exchange_of_sums(tag) && --epoch == 0; }};
+}
+
 class ElasticRanks {
  public:
   using Ending = StrongTraining::Ending;
@@ -104,8 +156,9 @@ class ElasticRanks {
     std::unique_ptr<StrongTraining> training;
     StrongHooks hooks;
     GroupLink group;
-    std::vector<std::uint32_t> told;  ///< epochs
-    RecoveryFacts recovery;           ///< the last
+    std::vector<std::uint32_t> told;       ///< epochs
+    std::vector<OperationTag> operations;  ///< Those that it has begun under the last roster.
+    RecoveryFacts recovery;                ///< the last
     Ending ending = Ending::kInterrupted;
     std::string error;
   };
@@ -126,6 +179,11 @@ class ElasticRanks {
     lives_.erase(rank);
   }
   void ask_to_leave(Rank rank) { std::ranges::find(form().members, rank, &RosterMember::rank)->is_leaving = true; }
+  /// Gives each member so many consecutive blocks of the home side.
+  void lease(std::vector<std::uint32_t> blocks) {
+    form().change = RosterChange::kLeased;
+    history_.back().order = encode_range_order({std::move(blocks)});
+  }
   void roll_back(const std::optional<TrainingState>& to) {
     form().stage = RunStage::kStarting;
     history_.back().snapshot = "a checkpoint";
@@ -135,21 +193,29 @@ class ElasticRanks {
     Roster& next = history_.emplace_back(history_.back());
     ++next.epoch;
     next.stage = stage;
+    next.change = RosterChange::kAdvanced;
+    next.order.clear();
   }
 
   /// All train under the last roster. Then a victim that was cut off is removed, and so is who has handed over.
   Ending train(const RosterFate& fate = {}) {
     bool was_cut = false;
     on_all([&](Rank rank, Life& life, Communicator& communicator, InprocFaults& faults) {
-      TappedCommunicator tapped(communicator, [&](const OperationTag& tag) {
+      life.operations.clear();
+      life.error.clear();
+      const auto tap = [&](const OperationTag& tag) {
+        life.operations.push_back(tag);
         if (rank != fate.victim || was_cut || !fate.is_cut_at(tag)) return;
         was_cut = true;
         faults.cut(communicator.rank());
-      });
+      };
+      const std::unique_ptr<TappedCommunicator> tapped = case_.is_in_place
+                                                             ? std::make_unique<InPlaceCommunicator>(communicator, tap)
+                                                             : std::make_unique<TappedCommunicator>(communicator, tap);
       GroupLink group = life.group;
       group.is_superseded = [&] { return fate.adjourns && rank == ranks().back(); };
       life.ending = Ending::kInterrupted;
-      life.ending = life.training->train({history_, tapped, {}, group}, life.hooks);
+      life.ending = life.training->train({history_, *tapped, {}, group}, life.hooks);
     });
     const Ending ending = was_cut ? Ending::kInterrupted : lives_.begin()->second.ending;
     if (was_cut) remove(fate.victim);
@@ -157,6 +223,21 @@ class ElasticRanks {
       if (member.is_leaving && ending == Ending::kHandedOver) remove(member.rank);
     }
     return ending;
+  }
+
+  /// Expects that all members have finished, and have recorded and reported every epoch once. Returns their result.
+  TrainResult result() {
+    std::vector<TrainResult> results;
+    for (auto& [rank, life] : lives_) {
+      if (life.ending != Ending::kFinished) throw Error(ErrorCode::kIo, "a member has not finished: " + life.error);
+      const TrainResult& result = results.emplace_back(life.training->finish());
+      std::vector<std::uint32_t> epochs(result.epochs.size());
+      std::ranges::iota(epochs, 1);
+      EXPECT_TRUE(std::ranges::equal(result.epochs, epochs, {}, &EpochRecord::epoch));
+      EXPECT_EQ(std::mismatch(life.told.rbegin(), life.told.rend(), epochs.rbegin(), epochs.rend()).first,
+                life.told.rend());
+    }
+    return join_results(results);
   }
 
   /// Instead of all else: the founders train undisturbed. What a snapshot of each epoch would have, by epoch.
@@ -189,8 +270,11 @@ class ElasticRanks {
   }
 
   [[nodiscard]] ShardedOptions sharding_of(Rank rank) const {
-    ShardedOptions sharding{rank, founders_, 3, 1, case_.collective};
-    sharding.is_partitioned = case_.is_partitioned;
+    ShardedOptions sharding = case_.layout;
+    sharding.rank = rank;
+    sharding.ranks = founders_;
+    sharding.rounds = 3;
+    sharding.digest_every = 1;
     return sharding;
   }
 
@@ -204,10 +288,10 @@ class ElasticRanks {
     roster.members.insert(std::ranges::lower_bound(roster.members, rank, {}, &RosterMember::rank),
                           {rank, roster.epoch});
     Life& life = lives_[rank];
-    if (case_.has_device_memory) life.backend = make_reference_backend();
-    life.training =
-        std::make_unique<StrongTraining>(StrongSetup{*life.backend, *case_.data, case_.held_out, case_.held_out,
-                                                     case_.options, no_warm_start_, sharding_of(rank), case_.replicas});
+    if (case_.backend) life.backend = case_.backend();
+    life.training = std::make_unique<StrongTraining>(
+        StrongSetup{*life.backend, *case_.data, case_.held_out, case_.held_out, case_.options,
+                    roster.epoch == 1 ? case_.warm_start : no_warm_start_, sharding_of(rank), case_.replicas});
     life.hooks.on_epoch = [&life](const EpochRecord& record) { life.told.push_back(record.epoch); };
     life.hooks.on_resumed = [&life](Communicator&, const RecoveryFacts& facts) { life.recovery = facts; };
     life.group.give_up = [&life](const Failure& failure, ErrorReason) { life.error = failure.message; };
@@ -217,7 +301,9 @@ class ElasticRanks {
   void start(const std::optional<TrainingState>& from) {
     on_all([&](Rank, Life& life, Communicator& communicator, InprocFaults&) {
       life.training->start(history_, communicator);
-      life.training->set_initial_state(from);
+      const bool has_mirrors = case_.layout.is_partitioned && case_.options.traits().solves_rows;
+      life.training->set_initial_state(
+          from && has_mirrors ? own_part(*from, life.training->trainer().plan(), communicator.rank()) : from);
     });
     advance(RunStage::kTraining);
   }
@@ -245,5 +331,46 @@ class ElasticRanks {
   std::vector<Roster> history_;
   std::map<Rank, Life> lives_;
 };
+
+inline TrainResult to_the_end(ElasticRanks& ranks) {
+  if (ranks.train() == ElasticRanks::Ending::kHandedOver) ranks.train();
+  return ranks.result();
+}
+
+inline TrainResult undisturbed(ElasticCase c, Rank workers = 4) {
+  c.replicas = 0;
+  ElasticRanks ranks(c, workers);
+  return to_the_end(ranks);
+}
+
+/// Trains while members are lost within `operations` operations, join and leave. One drawn founder is spared, so that
+/// there is always a state.
+inline TrainResult disturbed(const ElasticCase& c, std::uint64_t seed, std::uint64_t operations = 45) {
+  Random random(seed);
+  const auto draw = [&](std::uint64_t below) { return static_cast<Rank>(random.below(below)); };
+  const Rank founders = 1 + draw(4);
+  const Rank spared = draw(founders);
+  ElasticRanks ranks(c, founders);
+  for (int turn = 0; turn < 5; ++turn) {
+    const std::vector<Rank> members = ranks.ranks();
+    const Rank victim = members[draw(members.size())];
+    RosterFate fate = cut_at_operation(victim, draw(operations));
+    if (victim == spared) fate = {.adjourns = true};
+    // Also after a result: a newer roster may come before the proposal to publish it.
+    const ElasticRanks::Ending ending = ranks.train(fate);
+    Rank other = draw(5);
+    if (other == spared) other = 5;
+    if (!ranks.has(other)) {
+      ranks.join(other);
+    } else if (ending != ElasticRanks::Ending::kInterrupted) {
+      ranks.ask_to_leave(other);
+    }
+  }
+  return to_the_end(ranks);
+}
+
+inline double rmse(const TrainResult& result) {
+  return result.final_test.value_or(MetricValues{}).at("rmse");
+}
 
 }  // namespace concerto::test

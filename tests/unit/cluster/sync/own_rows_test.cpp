@@ -10,6 +10,7 @@
 
 #include "cluster/sync/sharded.hpp"
 #include "compute/backends.hpp"
+#include "ranks.hpp"
 #include "support/built_data.hpp"
 #include "unit/train/small_data.hpp"
 
@@ -38,7 +39,7 @@ class OwnRows : public testing::Test {
   std::vector<std::unique_ptr<ShardedTrainer>> trainers(const Dataset& data, const SharedHeldOut& test, Rank ranks) {
     std::vector<std::unique_ptr<ShardedTrainer>> made;
     for (Rank r = 0; r < ranks; ++r) {
-      made.push_back(std::make_unique<ShardedTrainer>(*backend_, data, test, SharedHeldOut(), options_, std::nullopt,
+      made.push_back(std::make_unique<ShardedTrainer>(*backend_, data, SharedHeldOut(), test, options_, std::nullopt,
                                                       ShardedOptions{r, ranks, 4, 1}));
     }
     return made;
@@ -64,23 +65,33 @@ TEST_F(OwnRows, OfOpenedDataAreThoseOfWholeData) {
     const auto from_opened = trainers(opened.dataset, opened.held_out, ranks);
     const auto from_whole = trainers(data_, &test_, ranks);
     EntryIndex users = 0;
-    EntryIndex items = 0;
     EntryIndex held_out = 0;
     for (Rank r = 0; r < ranks; ++r) {
       const RankShare share = from_opened[r]->share();
       const RankShare expected = from_whole[r]->share();
-      expect_equal(share.by_user, expected.by_user);
-      expect_equal(share.by_item, expected.by_item);
-      expect_equal(share.test->known.view(), expected.test->known.view());
-      EXPECT_EQ(share.test->unknown.size(), expected.test->unknown.size());
-      EXPECT_EQ(share.whole_test, test_.facts());
-      users += share.by_user.entries();
-      items += share.by_item.entries();
-      held_out += share.test->entries();
+      expect_equal(share.by_user.view(), expected.by_user.view());
+      expect_equal(share.validation->known.view(), expected.validation->known.view());
+      EXPECT_EQ(share.validation->unknown.size(), expected.validation->unknown.size());
+      users += share.by_user.view().entries();
+      held_out += share.validation->entries();
     }
     EXPECT_EQ(users, data_.entries());
-    EXPECT_EQ(items, data_.entries());
+    EXPECT_EQ(opened.held_out.facts(), test_.facts());
     EXPECT_EQ(held_out, test_.entries());
+  }
+}
+
+TEST_F(OwnRows, OfOpenedDataTrainAsThoseOfWholeDataDo) {
+  const Dataset::Opened opened = Dataset::open(path_, pool_);
+  options_.epochs = 2;
+  for (const ShardedOptions& layout :
+       {ShardedOptions(), {.is_partitioned = true, .home = Side::kItems, .wide_above = 55, .sums_systems = true}}) {
+    const auto trained = [&](const Dataset& data) {
+      test::Ranks run({&data, nullptr, nullptr, options_, 1, layout}, 3);
+      run.run();
+      return run.joined_result();
+    };
+    EXPECT_TRUE(test::same_factors(trained(opened.dataset), trained(data_))) << test::describe(layout);
   }
 }
 

@@ -90,9 +90,9 @@ struct Tables {
 };
 
 /// The oracle: one process executes the strata in order, in each the ranks' blocks in order, on whole tables.
-Tables serial_execution(const Dataset& data, const TrainOptions& options, Rank ranks, std::uint32_t rounds) {
+Tables serial_execution(const Dataset& data, const TrainOptions& options, Rank ranks, const TableShards& owners,
+                        Tables tables) {
   const Rotation rotation{ranks, kPartsPerRank, options.seed};
-  const ShardPlan plan = plan_shards(data.by_user(), data.by_item(), {1.0, 1.0}, ranks, rounds);
   const std::vector<RowRange> parts = cut_item_parts(data.by_item(), rotation.parts());
   const std::vector<EntryIndex> user_counts = counts_of(data.by_user());
   const std::vector<EntryIndex> item_counts = counts_of(data.by_item());
@@ -103,11 +103,10 @@ Tables serial_execution(const Dataset& data, const TrainOptions& options, Rank r
   held.reserve(std::size_t{ranks} * parts.size());
   for (Rank r = 0; r < ranks; ++r) {
     for (const RowRange items : parts) {
-      const Submatrix& part = held.emplace_back(submatrix(data, owned_rows(plan.users, r), items));
+      const Submatrix& part = held.emplace_back(submatrix(data, owned_rows(owners, r), items));
       grids[r].push_back(backend->load_grid(part.by_user.view(), part.by_item.view(), {user_counts, item_counts}));
     }
   }
-  Tables tables{start_of(data, Side::kUsers, options), start_of(data, Side::kItems, options)};
   const auto users = backend->create_table(tables.users.shape());
   const auto items = backend->create_table(tables.items.shape());
   backend->write_rows(*users, {0, tables.users.rows()}, tables.users);
@@ -135,6 +134,12 @@ Tables serial_execution(const Dataset& data, const TrainOptions& options, Rank r
   backend->read_rows(*users, {0, tables.users.rows()}, tables.users);
   backend->read_rows(*items, {0, tables.items.rows()}, tables.items);
   return tables;
+}
+
+Tables serial_execution(const Dataset& data, const TrainOptions& options, Rank ranks, std::uint32_t rounds) {
+  return serial_execution(data, options, ranks,
+                          plan_shards(data.by_user(), data.by_item(), {1.0, 1.0}, ranks, rounds).users,
+                          {start_of(data, Side::kUsers, options), start_of(data, Side::kItems, options)});
 }
 
 TEST(Rotation, EqualsTheSerialExecutionOfItsStrata) {
@@ -246,8 +251,8 @@ TEST(Rotation, APartIsGoneOnWithAsItArrives) {
   options.metrics.clear();
   const Tables expected = serial_execution(data, options, 3, 4);
   Ranks run({&data, nullptr, nullptr, options}, 3);
-  run.tamper_block = [](const BlockPass& pass, std::span<std::byte> received) {
-    if (pass.epoch == 2 && pass.stratum == 1 && pass.to == 1 && !received.empty()) received[2] ^= std::byte{0x40};
+  run.tamper = [](const Ranks::Arrival& part) {
+    if (part.step.epoch == 2 && part.step.round == 0 && part.to == 1) part.bytes[2] ^= std::byte{0x40};
   };
   run.run();
   EXPECT_FALSE(same_bytes(run.member(0).trainer->finish().items, expected.items));
@@ -258,22 +263,35 @@ TEST(Rotation, ItemsThatDifferAfterAnEpochAreNoticedAndNamed) {
   TrainOptions options = sgd_options();
   options.metrics.clear();
   Ranks run({&data, nullptr, nullptr, options}, 3);
-  int exchanges = 0;
-  run.tamper = [&](Rank to, Exchange& received) {
-    if (to != 2 || ++exchanges != 2) return;  // the first after the facts: items
-    for (const GatherBlock& block : received.blocks) {
-      if (block.owner == 2 || block.bytes == 0) continue;
-      received.buffer[block.offset + block.bytes - 2] ^= std::byte{1};  // an adaptive rate
-      return;
-    }
+  run.tamper = [](const Ranks::Arrival& part) {
+    // The last stratum's parts go to all workers, and each ends with an adaptive rate.
+    if (part.to == 2 && part.step.round == 5) part.bytes[part.bytes.size() - 2] ^= std::byte{1};
   };
-  try {
+  EXPECT_THAT(test::error_of(run),
+              ::testing::AllOf(HasSubstr("copies differ"), HasSubstr("of items (rows "), HasSubstr("on rank 2")));
+}
+
+TEST(Rotation, WithTheItemsAtHomeEqualsTheSerialExecutionOnTheTransposedData) {
+  const Dataset data = planted_data(200, 450);
+  const HeldOut held_out = planted_test(data);
+  std::vector<test::Entry> entries = test::planted_entries(200, 450, 0.2, 5);
+  for (test::Entry& entry : entries) std::swap(entry.user, entry.item);
+  const Dataset transposed = test::dataset_of(450, 200, entries);
+  Case c{&data,         &held_out, nullptr,
+         sgd_options(), 1,         {.is_partitioned = true, .home = Side::kItems, .item_batches = 2}};
+  c.options.metrics.push_back(parse_metric("ndcg@5"));
+  for (const Rank ranks : {1U, 3U}) {
+    Ranks run(c, ranks);
+    const Tables expected =
+        serial_execution(transposed, c.options, ranks, run.member(0).trainer->plan().items,
+                         {start_of(data, Side::kItems, c.options), start_of(data, Side::kUsers, c.options)});
     run.run();
-    FAIL() << "nobody noticed";
-  } catch (const Error& error) {
-    EXPECT_THAT(error.what(), HasSubstr("copies differ"));
-    EXPECT_THAT(error.what(), HasSubstr("of items (rows "));
-    EXPECT_THAT(error.what(), HasSubstr("on rank 2"));
+    const TrainResult result = run.joined_result();
+    EXPECT_TRUE(same_bytes(result.items, expected.users)) << ranks;
+    EXPECT_TRUE(same_bytes(result.users, expected.items)) << ranks;
+    const test::WholeModel model(data, result);
+    model.expect_true_metrics(held_out, c.options.metrics, result.final_test);
+    EXPECT_NEAR(result.final_loss.value() / model.loss(c.options.objective), 1.0, 1e-6);
   }
 }
 
@@ -286,7 +304,8 @@ TEST(Rotation, BytesPassedAreThoseOfTheSchedule) {
     Ranks run({&data, nullptr, nullptr, options}, ranks);
     run.run();
     const std::uint64_t items = std::uint64_t{300} * (10 + 1 + 1) * sizeof(float);
-    EXPECT_EQ(run.bytes_passed, (ranks - 1) * items) << "every part moves on after each stratum but the last";
+    EXPECT_EQ(run.bytes_of_rounds[RoundKind::kPart], (ranks - 1) * items * 2)
+        << "every part moves on after each stratum but the last, and then goes to all workers";
     const MoveFacts moves = run.member(0).trainer->moves();
     EXPECT_EQ(moves.least_bytes_per_epoch, 2 * (items * (ranks - 1) / ranks));
     EXPECT_EQ(moves.schedule, "rotating");

@@ -1,5 +1,5 @@
-// Training by many ranks, driven in one thread: factors do not depend on the number of ranks, sums and decisions are
-// alike everywhere, copies that differ are noticed. SGD by rotation: rotation_test.cpp.
+// The replicated layout: factors do not depend on the number of workers, sums and decisions are alike everywhere, and
+// copies that differ are noticed. rotation_test.cpp has SGD, and partitioned_test.cpp has owners and mirrors.
 #include "cluster/sync/sharded.hpp"
 
 #include <limits>
@@ -93,24 +93,26 @@ TEST(Sharded, ACopyThatDiffersIsNoticedAndNamed) {
   Case c{&data, nullptr, nullptr, options_for(ObjectiveKind::kExplicit, SolverKind::kAls)};
   c.options.metrics.clear();
   Ranks run(c, 3);
-  int exchanges = 0;
-  run.tamper = [&](Rank to, Exchange& received) {
-    if (to != 2) return;
-    for (const GatherBlock& block : received.blocks) {
-      if (block.owner == 2 || block.bytes == 0) continue;
-      // The first time these are the facts, the second time rows of items.
-      if (++exchanges == 2) received.buffer[block.offset + 1] ^= std::byte{1};
-      return;
-    }
+  run.tamper = [](const Ranks::Arrival& piece) {
+    if (piece.to == 2 && piece.step.side == Side::kItems) piece.bytes[1] ^= std::byte{1};
   };
-  try {
-    run.run();
-    FAIL() << "nobody noticed";
-  } catch (const Error& error) {
-    EXPECT_THAT(error.what(), HasSubstr("copies differ"));
-    EXPECT_THAT(error.what(), HasSubstr("of items (rows "));
-    EXPECT_THAT(error.what(), HasSubstr("on rank 2"));
-  }
+  EXPECT_THAT(test::error_of(run),
+              ::testing::AllOf(HasSubstr("copies differ"), HasSubstr("of items (rows "), HasSubstr("on rank 2")));
+}
+
+// After a failure, the driver installs every round that has arrived unless it has heard that it is installed.
+TEST(Sharded, InstallingARoundAgainDoesNothingAlthoughALaterRoundHasItsBuffer) {
+  const Case c = test::case_of_solver("Cholesky");
+  Ranks run(c, 2, 5);
+  int repeated = 0;
+  run.tamper = [&](const Ranks::Arrival& piece) {
+    if (piece.step.round < kRoundsInFlight) return;
+    run.member(piece.to).trainer->install({piece.step.epoch, piece.step.side, piece.step.round - kRoundsInFlight});
+    ++repeated;
+  };
+  run.run();
+  EXPECT_GT(repeated, 0);
+  EXPECT_TRUE(test::same_factors(run.joined_result(), test::train_alone(c)));
 }
 
 /// Solves some row of a table of so many rows to what is not finite, in the second of its epochs.
@@ -130,8 +132,8 @@ class DivergingBackend final : public test::RecordingBackend {
 
 TEST(Sharded, RowsThatAreNotFiniteOnOneRankEndTheRunOnAllAlike) {
   const Dataset data = planted_data(700, 300);
-  for (const Collective collective : {Collective::kFactors, Collective::kGrams}) {
-    Case c{&data, nullptr, nullptr, options_for(ObjectiveKind::kExplicit, SolverKind::kAls), 0, collective, {}};
+  for (const ShardedOptions& layout : {ShardedOptions(), test::summed_systems()}) {
+    Case c{&data, nullptr, nullptr, options_for(ObjectiveKind::kExplicit, SolverKind::kAls), 0, layout};
     c.options.evaluate_every = 50;  // no loss tells of it
     c.backend = [](Rank rank) -> std::unique_ptr<Backend> {
       if (rank == 2) return std::make_unique<DivergingBackend>(700);
@@ -344,9 +346,7 @@ TEST(Sharded, StepsAreFewerWhereTheyWouldBeShort) {
   options.rank = 64;
   options.inner = InnerSolver::kCholesky;
   const auto rounds = [&](EntryIndex entries, Rank ranks, RowIndex rows = 1) {
-    std::vector<EntryIndex> offsets(std::size_t{rows} + 1, 0);
-    offsets.back() = entries;
-    return best_rounds(options, {rows, offsets}, {rows, offsets}, ranks);
+    return best_rounds(options, rows, rows, entries, ranks);
   };
   EXPECT_EQ(rounds(1000, 2), 4U);
   EXPECT_EQ(rounds(1'000'000, 2), 8U);

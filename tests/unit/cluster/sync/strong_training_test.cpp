@@ -32,7 +32,7 @@ class StrongRecovery : public ::testing::Test {
     held_out_ = held_out_of(kUsers, kItems, {rest.begin(), rest.end()});
   }
 
-  [[nodiscard]] ElasticCase case_of(SolverKind solver, Collective collective = Collective::kFactors) const {
+  [[nodiscard]] ElasticCase case_of(SolverKind solver, const ShardedOptions& layout = {}) const {
     TrainOptions options;
     options.objective.regularization = options.objective.bias_regularization = 0.05;
     options.objective.biases = true;
@@ -42,89 +42,36 @@ class StrongRecovery : public ::testing::Test {
     options.epochs = solver == SolverKind::kSgd ? 4 : 6;
     options.metrics = {parse_metric("rmse")};
     options.threads = 1;
-    return {data_.get(), &held_out_, options, collective};
-  }
-
-  static bool are_same(const TrainResult& a, const TrainResult& b) {
-    return same_bytes(a.users, b.users) && same_bytes(a.items, b.items);
-  }
-  static double rmse(const TrainResult& result) { return result.final_test.value_or(MetricValues{}).at("rmse"); }
-
-  /// The same on all, with every epoch recorded and told once.
-  static TrainResult result_of(ElasticRanks& ranks) {
-    std::vector<TrainResult> results;
-    for (const Rank rank : ranks.ranks()) {
-      EXPECT_EQ(ranks[rank].ending, Ending::kFinished) << ranks[rank].error;
-      const TrainResult& result = results.emplace_back(ranks[rank].training->finish());
-      TrainResult& first = results.front();
-      if (result.users.is_partial() && &result != &first) {
-        for (const RowRange rows : result.users.held()) first.users.copy_rows(result.users, rows, rows.begin);
-      }
-      EXPECT_TRUE(result.users.is_partial() ? same_bytes(result.items, first.items) : are_same(result, first));
-      std::vector<std::uint32_t> epochs(result.epochs.size());
-      std::iota(epochs.begin(), epochs.end(), 1);
-      EXPECT_TRUE(std::ranges::equal(result.epochs, epochs, {}, &EpochRecord::epoch));
-      const std::vector<std::uint32_t>& told = ranks[rank].told;
-      EXPECT_EQ(std::mismatch(told.rbegin(), told.rend(), epochs.rbegin(), epochs.rend()).first, told.rend());
-    }
-    EXPECT_TRUE(results.front().users.holds({0, kUsers}));
-    return results.front();
-  }
-  static TrainResult to_the_end(ElasticRanks& ranks) {
-    if (ranks.train() == Ending::kHandedOver) ranks.train();
-    return result_of(ranks);
-  }
-  static TrainResult undisturbed(ElasticCase c) {
-    c.replicas = 0;
-    ElasticRanks ranks(c, 4);
-    return to_the_end(ranks);
-  }
-
-  static RosterFate cut_at_operation(Rank victim, std::uint64_t count) {
-    return {victim, [count](const OperationTag&) mutable { return count-- == 0; }};
-  }
-  /// Before it gives its sums of that epoch; the result's sums count as one more.
-  static RosterFate cut_at_sums(Rank victim, std::uint32_t epoch) {
-    return {victim,
-            [epoch](const OperationTag& tag) mutable { return tag.purpose == Purpose::kEpochSums && --epoch == 0; }};
-  }
-
-  /// One drawn founder is spared, so that there is always a state.
-  static TrainResult disturbed(const ElasticCase& c, std::uint64_t seed) {
-    Random random(seed);
-    const auto draw = [&](std::uint64_t below) { return static_cast<Rank>(random.below(below)); };
-    const Rank founders = 1 + draw(4);
-    const Rank spared = draw(founders);
-    ElasticRanks ranks(c, founders);
-    for (int turn = 0; turn < 5; ++turn) {
-      const std::vector<Rank> members = ranks.ranks();
-      const Rank victim = members[draw(members.size())];
-      RosterFate fate = cut_at_operation(victim, draw(45));
-      if (victim == spared) fate = {.adjourns = true};
-      // Also after a result: a newer roster may come before the proposal to publish it.
-      const Ending ending = ranks.train(fate);
-      Rank other = draw(5);
-      if (other == spared) other = 5;
-      if (!ranks.has(other)) {
-        ranks.join(other);
-      } else if (ending != Ending::kInterrupted) {
-        ranks.ask_to_leave(other);
-      }
-    }
-    return to_the_end(ranks);
+    return {data_.get(), &held_out_, options, layout};
   }
 
   static void expect_undisturbed_bytes(const ElasticCase& c, std::uint64_t first_seed) {
     const TrainResult expected = undisturbed(c);
     for (std::uint64_t seed = first_seed; seed < first_seed + kSeeds; ++seed) {
       const TrainResult result = disturbed(c, seed);
-      EXPECT_TRUE(are_same(result, expected)) << "seed " << seed;
+      EXPECT_TRUE(same_factors(result, expected)) << "seed " << seed;
       EXPECT_EQ(result.kept_epoch, expected.kept_epoch);
       EXPECT_EQ(result.stopped_early, expected.stopped_early);
       EXPECT_TRUE(std::ranges::equal(result.epochs, expected.epochs, {}, &EpochRecord::loss, &EpochRecord::loss));
     }
   }
 
+  /// A repeated epoch begins with the rows that the interrupted one has solved, so a disturbed run may be ahead of
+  /// others, but it must not be behind. With early stopping, its result must be the best of its own epochs.
+  static void expect_no_work_lost(ElasticCase c, std::uint64_t seeds, double tolerance) {
+    const double expected = undisturbed(c).final_loss.value();
+    for (std::uint64_t seed = 0; seed < seeds; ++seed)
+      EXPECT_LT(disturbed(c, seed, kOperationsWithSums).final_loss.value(), (1.0 + tolerance) * expected) << seed;
+    c.options.stop_after = 2;
+    c.options.epochs = 26;
+    for (std::uint64_t seed = 0; seed < seeds; ++seed) {
+      const TrainResult result = disturbed(c, seed, kOperationsWithSums);
+      const auto error = [](const EpochRecord& record) { return record.validation.front().second; };
+      EXPECT_NEAR(rmse(result), error(std::ranges::min(result.epochs, {}, error)), tolerance) << seed;
+    }
+  }
+
+  static constexpr std::uint64_t kOperationsWithSums = 90;  ///< They reach into the third or fourth epoch.
   static constexpr RowIndex kUsers = 384;
   static constexpr RowIndex kItems = 192;
   static constexpr std::uint64_t kSeeds = 3;
@@ -160,47 +107,37 @@ TEST_F(StrongRecovery, EarlyStoppingKeepsItsBytesAndUsersAreSettledOnce) {
   expect_undisturbed_bytes(c, 2000);
   ElasticRanks ranks(c, 3);
   ASSERT_EQ(ranks.train(cut_at_sums(0, expected.epochs.back().epoch + 1)), Ending::kInterrupted);
-  EXPECT_TRUE(are_same(to_the_end(ranks), expected));
+  EXPECT_TRUE(same_factors(to_the_end(ranks), expected));
 }
 
-TEST_F(StrongRecovery, SummedSystemsRecomputeLostUsers) {
-  ElasticCase c = case_of(SolverKind::kAls, Collective::kGrams);
+TEST_F(StrongRecovery, ReplicatedSummedSystemsRepeatTheInterruptedEpoch) {
+  ElasticCase c = case_of(SolverKind::kAls, summed_systems());
   c.options.inner = InnerSolver::kCholesky;
   c.options.objective.regularization = 0.005;
-  for (const std::uint32_t stop_after : {0U, 2U}) {
-    c.options.stop_after = stop_after;
-    c.options.epochs += 10 * stop_after;
-    const double expected = rmse(undisturbed(c));
-    for (std::uint64_t seed = 0; seed < kSeeds; ++seed) EXPECT_NEAR(rmse(disturbed(c, seed)), expected, 1e-4) << seed;
-  }
+  expect_no_work_lost(c, kSeeds, 1e-4);
 }
 
-TEST_F(StrongRecovery, PartitionedUsersAreSolvedAgainFromTheLastCompleteItems) {
-  for (const std::uint32_t stop_after : {0U, 2U}) {
-    ElasticCase c = case_of(SolverKind::kAls, Collective::kProducts);
-    c.is_partitioned = true;
-    c.options.cg_steps = 5;  // Lost users are solved exactly, and so many steps come to the same.
-    c.options.objective.regularization = 0.005;
-    c.options.stop_after = stop_after;
-    c.options.epochs += 10 * stop_after;
-    const double expected = rmse(undisturbed(c));
-    for (std::uint64_t seed = 0; seed < 2 * kSeeds; ++seed)
-      EXPECT_NEAR(rmse(disturbed(c, seed)), expected, 2e-3) << seed;
-  }
+TEST_F(StrongRecovery, PartitionedUsersAreSolvedAgainFromTheMirroredItems) {
+  ElasticCase c = case_of(SolverKind::kAls, {.is_partitioned = true, .wide_above = 0});
+  c.options.cg_steps = 5;  // Lost users are solved exactly, and so many steps come to the same.
+  c.options.objective.regularization = 0.005;
+  expect_no_work_lost(c, 2 * kSeeds, 2e-3);
 }
 
-TEST_F(StrongRecovery, PartitionedAlsSurvivesALossAtAnyExchangeOfAnEpoch) {
-  ElasticCase c = case_of(SolverKind::kAls, Collective::kProducts);
-  c.is_partitioned = true;
+TEST_F(StrongRecovery, PartitionedAlsIsAtMostOneEpochAheadAfterALossAtAnyExchangeOfAnEpoch) {
+  ElasticCase c = case_of(SolverKind::kAls, {.is_partitioned = true, .wide_above = 0});
   c.options.cg_steps = 4;
+  c.options.epochs = 4;
+  ElasticRanks longer(c, 3);
+  const std::vector<EpochRecord> epochs = to_the_end(longer).epochs;
+  const std::vector<std::uint64_t> ends = ends_of_epochs(longer[0].operations);
   c.options.epochs = 3;
-  const double expected = undisturbed(c).epochs.back().loss.value_or(NAN);
-  std::uint32_t operations = 0;
-  ElasticRanks(c, 3).train({0, [&](const OperationTag&) { return ++operations == 0; }});
-  for (std::uint32_t count = operations / 3; count <= 2 * operations / 3; count += 2) {
+  for (std::uint64_t count = ends[0] + 1; count <= ends[1]; count += 2) {
     ElasticRanks ranks(c, 3);
-    ASSERT_EQ(ranks.train(cut_at_operation(count % 3, count)), Ending::kInterrupted);
-    EXPECT_NEAR(to_the_end(ranks).epochs.back().loss.value_or(NAN), expected, 2e-3 * expected) << count;
+    ASSERT_EQ(ranks.train(cut_at_operation(static_cast<Rank>(count % 3), count)), Ending::kInterrupted);
+    const double loss = to_the_end(ranks).final_loss.value();
+    EXPECT_LT(loss, 1.002 * epochs[2].loss.value()) << count;
+    EXPECT_GT(loss, 0.998 * epochs[3].loss.value()) << count;
   }
 }
 
@@ -209,40 +146,56 @@ TEST_F(StrongRecovery, PartitionedSgdHasTheBytesOfReplicatedSgdAfterALoss) {
   for (const std::uint32_t epoch : {1U, 3U}) {
     std::vector<TrainResult> results;
     for (const bool is_partitioned : {false, true}) {
-      c.is_partitioned = is_partitioned;
+      c.layout.is_partitioned = is_partitioned;
       ElasticRanks ranks(c, 3);
       ASSERT_EQ(ranks.train(cut_at_sums(1, epoch)), Ending::kInterrupted);
       ranks.join(3);
       results.push_back(to_the_end(ranks));
       EXPECT_EQ(ranks[0].recovery.blocks_recomputed, 0U);
     }
-    EXPECT_TRUE(are_same(results[0], results[1])) << epoch;
+    EXPECT_TRUE(same_factors(results[0], results[1])) << epoch;
+  }
+}
+
+TEST_F(StrongRecovery, SgdWithTheItemsAtHomeLosesTheEpochInFlightAndNothingElse) {
+  const ElasticCase c = case_of(SolverKind::kSgd, {.is_partitioned = true, .home = Side::kItems});
+  ElasticRanks asked(c, 3);
+  ASSERT_EQ(asked.train({.adjourns = true}), Ending::kPaused);
+  asked.ask_to_leave(1);
+  ElasticRanks hit(c, 3);
+  ASSERT_EQ(hit.train(cut_at_sums(1, 2)), Ending::kInterrupted);
+  EXPECT_TRUE(same_factors(to_the_end(hit), to_the_end(asked)));
+  EXPECT_EQ(hit[0].recovery.blocks_recomputed, 0U);
+  for (std::uint64_t seed = 0; seed < kSeeds; ++seed) {
+    const TrainResult result = disturbed(c, seed);
+    EXPECT_EQ(result.kept_epoch, c.options.epochs);
+    EXPECT_LT(rmse(result), 1.1 * rmse(undisturbed(c, 1))) << seed;
   }
 }
 
 TEST_F(StrongRecovery, ABackendWithItsOwnMemoryGetsTheUsersThatChangeOwners) {
   for (const SolverKind solver : {SolverKind::kAls, SolverKind::kSgd}) {
-    ElasticCase c = case_of(solver, solver == SolverKind::kAls ? Collective::kProducts : Collective::kFactors);
-    c.is_partitioned = true;
+    ElasticCase c =
+        case_of(solver, {.is_partitioned = true, .wide_above = solver == SolverKind::kAls ? 0 : kNoWideRows});
     c.options.cg_steps = 5;
     for (std::uint64_t seed = 0; seed < kSeeds; ++seed) {
-      c.has_device_memory = false;
+      c.backend = {};
       const double expected = rmse(disturbed(c, seed));
-      c.has_device_memory = true;
+      c.backend = [] { return make_reference_backend(); };  // Like a GPU, it keeps tables of its own.
       EXPECT_NEAR(rmse(disturbed(c, seed)), expected, solver == SolverKind::kAls ? 2e-3 : 2e-2) << seed;
     }
   }
 }
 
 TEST_F(StrongRecovery, InitialUsersThatNobodyHoldsAreDrawnAgain) {
-  ElasticCase c = case_of(SolverKind::kAls, Collective::kGrams);
+  ElasticCase c = case_of(SolverKind::kAls, {.is_partitioned = true, .wide_above = 0, .sums_systems = true});
   c.options.epochs = 1;
   ElasticRanks ranks(c, 3);
   for (const Rank victim : {0U, 1U}) {
-    ranks.train({victim, [](const OperationTag& tag) { return tag.purpose == Purpose::kPartialSystems; }});
+    ranks.train({victim, [](const OperationTag& tag) { return tag.purpose == Purpose::kItemRows; }});
   }
   ElasticRanks alone(c, 1);
-  EXPECT_TRUE(are_same(to_the_end(ranks), to_the_end(alone)));
+  EXPECT_TRUE(same_factors(to_the_end(ranks), to_the_end(alone)));
   EXPECT_GT(ranks[2].recovery.blocks_recomputed, 0U);
 }
 
@@ -250,7 +203,7 @@ TEST_F(StrongRecovery, InitialUsersThatNobodyHoldsAreDrawnAgain) {
 TEST_F(StrongRecovery, UsersOfSummedSystemsThatAreSolvedAnewAreNearerThanOlderOnes) {
   constexpr std::uint32_t kComplete = 6;
   for (const double momentum : {0.0, 0.4}) {
-    ElasticCase c = case_of(SolverKind::kAls, Collective::kGrams);
+    ElasticCase c = case_of(SolverKind::kAls, {.is_partitioned = true, .wide_above = 0, .sums_systems = true});
     c.options.momentum = momentum;
     c.options.epochs = kComplete + 2;
     const auto states = ElasticRanks(c, 2).train_for_states();
@@ -260,12 +213,13 @@ TEST_F(StrongRecovery, UsersOfSummedSystemsThatAreSolvedAnewAreNearerThanOlderOn
       ranks.train({.adjourns = true});
       ranks.remove(1);
       ShardedTrainer& trainer = ranks[0].training->trainer();
+      const auto lost_items = std::ranges::count(trainer.plan().items.owners, 1U);
       for (std::uint32_t b = 0; older != nullptr && b < trainer.plan().users.owners.size(); ++b) {
         if (trainer.plan().users.owners[b] == 0) continue;
         trainer.holdings().save({{Side::kUsers, b, kComplete}}, older->users.factors, {});
       }
       const TrainResult result = to_the_end(ranks);
-      EXPECT_EQ(ranks[0].recovery.blocks_recomputed > 0, older == nullptr);
+      EXPECT_EQ(ranks[0].recovery.blocks_recomputed > lost_items, older == nullptr);
       return result.epochs.back().loss.value_or(NAN);
     };
     const double expected = states.at(c.options.epochs).course.last_loss.value_or(NAN);
@@ -280,7 +234,10 @@ TEST_F(StrongRecovery, SgdAfterALossHasTheBytesOfARunResumedFromThatEpoch) {
   c.options.epochs = 3;
   c.options.decay = 0.1;
   const auto states = ElasticRanks(c, 3).train_for_states();
-  for (std::uint32_t count = 0; count < 36; count += 7) {
+  ElasticRanks counted(c, 3);
+  counted.train();
+  const auto last_sums = static_cast<std::uint32_t>(ends_of_epochs(counted[0].operations).at(2));
+  for (std::uint32_t count = last_sums % 5; count <= last_sums; count += 5) {
     const Rank victim = count % 3;
     ElasticRanks hit(c, 3);
     ASSERT_EQ(hit.train(cut_at_operation(victim, count)), Ending::kInterrupted);
@@ -293,7 +250,7 @@ TEST_F(StrongRecovery, SgdAfterALossHasTheBytesOfARunResumedFromThatEpoch) {
     const TrainResult result = to_the_end(hit);
     const std::uint32_t epoch = hit[hit.ranks().front()].recovery.epoch;
     resumed.roll_back(epoch > 0 ? std::optional(states.at(epoch)) : std::nullopt);
-    EXPECT_TRUE(are_same(result, to_the_end(resumed))) << count;
+    EXPECT_TRUE(same_factors(result, to_the_end(resumed))) << count;
   }
 }
 
@@ -314,7 +271,7 @@ TEST_F(StrongRecovery, SgdLosesTheEpochInFlightAndNothingElse) {
   hit.reconnect();
   ASSERT_EQ(hit.train(cut_at_sums(1, 1)), Ending::kInterrupted);
   hit.remove(2);
-  EXPECT_TRUE(are_same(to_the_end(hit), to_the_end(asked)));
+  EXPECT_TRUE(same_factors(to_the_end(hit), to_the_end(asked)));
   EXPECT_EQ(hit[0].recovery.epoch, 1U);
   EXPECT_EQ(hit[0].recovery.blocks_recomputed, 0U);
 }
@@ -328,7 +285,7 @@ TEST_F(StrongRecovery, SgdKeepsItsBytesWhereTheResultIsInterrupted) {
   const TrainResult result = to_the_end(ranks);
   EXPECT_EQ(ranks[1].recovery.blocks_recomputed, 0U);
   if (ranks[1].recovery.epoch == c.options.epochs) {  // else the last sums had come to no survivor
-    EXPECT_TRUE(are_same(result, undisturbed(c)));
+    EXPECT_TRUE(same_factors(result, undisturbed(c)));
   }
 }
 
@@ -342,7 +299,7 @@ TEST_F(StrongRecovery, UsersWithoutAReplicaComeFromASnapshotOrFromTheItems) {
   std::ranges::fill(snapshot.users.rates, 10.0F);
   for (const bool has_snapshot : {false, true}) {
     ElasticRanks ranks(c, 4);
-    if (has_snapshot) ranks[1].hooks.read_snapshot = [&](std::span<const RowRange>) { return snapshot; };
+    if (has_snapshot) ranks[1].hooks.read_snapshot = [&](Side, std::span<const RowRange>) { return snapshot; };
     const auto lost = std::ranges::count(ranks[1].training->trainer().plan().users.owners, 0U);
     ASSERT_EQ(ranks.train(cut_at_sums(0, 11)), Ending::kInterrupted);
     EXPECT_LT(rmse(to_the_end(ranks)), 1.02 * rmse(expected));
@@ -380,7 +337,7 @@ TEST_F(StrongRecovery, TheLastEpochCanBeSalvagedAnywhereInARecovery) {
     ElasticRanks ranks(c, 3);
     ranks.train(cut_at_sums(0, 2));
     ASSERT_EQ(ranks.train(cut_at_operation(1, count)), Ending::kInterrupted);
-    EXPECT_TRUE(are_same(ranks[2].training->salvage().result, expected)) << count;
+    EXPECT_TRUE(same_factors(ranks[2].training->salvage().result, expected)) << count;
   }
 }
 
@@ -400,7 +357,7 @@ TEST_F(StrongRecovery, ARollbackDropsWhatIsHeld) {
   ranks.roll_back(std::nullopt);
   ranks.remove(0);
   ranks[2].told.clear();
-  EXPECT_TRUE(are_same(to_the_end(ranks), undisturbed(c)));
+  EXPECT_TRUE(same_factors(to_the_end(ranks), undisturbed(c)));
   EXPECT_EQ(ranks[2].told.size(), c.options.epochs);
 }
 
@@ -443,8 +400,8 @@ TEST_F(StrongRecovery, BlocksOfAnotherLevelBecomeTheResultWhoeverHoldsThem) {
           {users, trained.items, user_rates, item_rates, std::vector{half}, {trained.epochs.front()}, 2});
     }
     if (ranks.train(cut_at_operation(0, count)) != Ending::kFinished) ranks.train();
-    const TrainResult result = result_of(ranks);
-    EXPECT_TRUE(are_same(result, trained)) << count;
+    const TrainResult result = ranks.result();
+    EXPECT_TRUE(same_factors(result, trained)) << count;
     EXPECT_NEAR(rmse(result), rmse(trained), 1e-6);
   }
 }

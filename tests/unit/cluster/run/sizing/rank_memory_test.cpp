@@ -1,4 +1,4 @@
-// The layout that a job gets, the memory that its workers need, and what they are told if they lack it.
+// The memory that the workers of a job need, and what they are told if they lack it.
 #include "cluster/run/sizing/rank_memory.hpp"
 
 #include <cstdint>
@@ -10,7 +10,6 @@
 
 #include "cluster/run/sizing/job_sizes.hpp"
 #include "cluster/run/sizing/layout.hpp"
-#include "cluster/sync/sharded_way.hpp"
 #include "machine/machine.hpp"
 #include "unit/train/small_data.hpp"
 
@@ -30,9 +29,8 @@ struct JobOfShape {
     config.compute.threads = 1;
     job.world_size = 4;
   }
-  [[nodiscard]] ShardedOptions layout(bool lacks_memory = false) const {
-    return job_layout(config, options, data.train.lengths(Side::kUsers), data.train.lengths(Side::kItems),
-                      job.world_size, lacks_memory);
+  [[nodiscard]] ShardedOptions layout(Thrift thrift = 0) const {
+    return job_layout(config, options, JobShape(data.train), job.world_size, thrift);
   }
   [[nodiscard]] std::uint64_t bytes(Rank workers) const {
     WorkerMemory memory(config, options, data, 1);
@@ -60,51 +58,6 @@ struct JobOfShape {
   JobEnvironment job;
 };
 
-TEST(JobLayout, GpusPartitionOnlyIfTheirLinksCostMoreThanTheExtraPasses) {
-  const auto is_partitioned = [](EntryIndex entries, Rank workers, double link, bool lacks_memory = false) {
-    const auto even = [entries](RowIndex rows) {
-      std::vector<EntryIndex> offsets(rows + 1);
-      for (RowIndex row = 0; row <= rows; ++row) offsets[row] = entries * row / rows;
-      return offsets;
-    };
-    TrainOptions options;
-    options.rank = 64;
-    options.cg_steps = 2;
-    return job_layout(Config(), options, {480'189, even(480'189)}, {17'770, even(17'770)}, workers, lacks_memory, link)
-        .is_partitioned;
-  };
-  constexpr double kNvlink = 150e9;
-  constexpr double kPcie = 12e9;
-  EXPECT_TRUE(is_partitioned(100'000'000, 2, 0.0));
-  EXPECT_FALSE(is_partitioned(100'000'000, 8, kNvlink));
-  EXPECT_TRUE(is_partitioned(100'000'000, 8, kNvlink, true));
-  EXPECT_TRUE(is_partitioned(100'000'000, 8, kPcie));
-  EXPECT_FALSE(is_partitioned(100'000'000, 2, kPcie));
-  EXPECT_TRUE(is_partitioned(9'000'000, 2, kPcie));
-}
-
-TEST(JobLayout, PartitionsWhenThatSendsLessOrMemoryIsShort) {
-  JobOfShape tall(100'000, 1'000, 64);
-  EXPECT_TRUE(tall.layout().is_partitioned);
-  EXPECT_EQ(tall.layout().collective, Collective::kProducts);
-  JobOfShape square(1'000, 1'000, 64);
-  EXPECT_FALSE(square.layout().is_partitioned);
-  EXPECT_TRUE(square.layout(true).is_partitioned);
-  square.options.inner = InnerSolver::kCholesky;
-  EXPECT_EQ(square.layout(true).collective, Collective::kGrams);
-  square.options.solver = SolverKind::kSgd;
-  square.config.replication.level = "eventual";
-  EXPECT_TRUE(square.layout().is_partitioned);
-}
-
-TEST(JobLayout, PartitionsTheLongerSideAlsoWithLeases) {
-  JobOfShape wide(100, 100'000, 512);
-  wide.config.replication.placement = "leased";
-  wide.config.replication.leases_between_epochs = true;
-  EXPECT_TRUE(wide.layout(true).is_partitioned);
-  EXPECT_EQ(wide.layout(true).partitioned_side(), Side::kItems);
-}
-
 TEST(JobLayout, KeepsAlsReplicatedWhereASettingNeedsIt) {
   for (const auto& [change, setting] : std::vector<std::pair<void (*)(Config&), std::string>>{
            {[](Config& c) { c.compute.deterministic = true; }, "compute.deterministic"},
@@ -114,7 +67,7 @@ TEST(JobLayout, KeepsAlsReplicatedWhereASettingNeedsIt) {
            {[](Config& c) { c.replication.level = "bounded"; }, "replication.level"}}) {
     JobOfShape tall(100'000, 100, 512);
     change(tall.config);
-    EXPECT_FALSE(tall.layout(true).is_partitioned) << setting;
+    EXPECT_FALSE(tall.layout(kMostThrift).is_partitioned) << setting;
     EXPECT_THAT(tall.error(150 * kMegabyte), HasSubstr("each worker holds only its own: set " + setting));
     tall.config.replication.layout = "partitioned";
     EXPECT_THROW((void)tall.layout(), Error);
@@ -153,14 +106,18 @@ TEST(RankMemory, AdviceHoldsForMinRanks) {
   EXPECT_EQ(als.error(limit - resident_bytes()), "");
 }
 
-TEST(RankMemory, PartitionsIfTheReplicatedLayoutWouldNotFitAtMinRanks) {
+TEST(RankMemory, FetchesTheMirrorsIfTheyWouldNotFitAtMinRanks) {
   JobOfShape square(20'000, 20'000, 512);
-  square.job.min_ranks = 1;
-  const std::uint64_t room = (square.bytes(4) + square.bytes(3)) / 2;
+  square.options.solver = SolverKind::kSubspace;
   WorkerMemory memory(square.config, square.options, square.data, 1);
-  EXPECT_FALSE(memory.layout_for(4, room).is_partitioned);
+  memory.degrees = {{20'000, {{4.0, 20'000.0}}}, {20'000, {{4.0, 20'000.0}}}, memory.shape.entries = 80'000};
+  const std::uint64_t room = memory.bytes(memory.layout_with(4, 0), 4);
+  ASSERT_GT(memory.bytes(memory.layout_with(4, 0), 3), room);
+  EXPECT_EQ(memory.layout_for(4, room).fetch_rounds, 0U);
   memory.min_workers = 3;
-  EXPECT_TRUE(memory.layout_for(4, room).is_partitioned);
+  const ShardedOptions fetched = memory.layout_for(4, room);
+  EXPECT_GT(fetched.fetch_rounds, 0U);
+  EXPECT_LE(memory.bytes(fetched, 3), room);
 }
 
 TEST(RankMemory, GivesTheFiguresOfTheSizingGuide) {
@@ -173,18 +130,18 @@ TEST(RankMemory, GivesTheFiguresOfTheSizingGuide) {
   job.shape.items = 10'000'000;
   job.shape.entries = 10'000'000'000;
   job.shape.values = false;
-  ShardedOptions layout = small.layout();
-  ASSERT_EQ(layout.collective, Collective::kProducts);
-  layout.item_tiles = item_tiles(job.shape.items, job.options, layout.collective, 1, 64);
+  job.degrees = {{job.shape.users, {{20.0, 5e8}}}, {job.shape.items, {{1000.0, 1e7}}}, job.shape.entries};
+  const ShardedOptions layout = job.layout_with(64, 0);
+  ASSERT_TRUE(layout.has_wide_rows() && !layout.sums_systems);
   const auto gigabytes = [](std::uint64_t bytes) { return static_cast<double>(bytes) / 1e9; };
-  EXPECT_NEAR(gigabytes(job.bytes(layout, 64)), 13.3, 0.05);
-  EXPECT_NEAR(gigabytes(job.bytes(layout, 63)), 18.0, 0.05);
+  EXPECT_NEAR(gigabytes(job.bytes(layout, 64)), 17.5, 0.05);
+  EXPECT_NEAR(gigabytes(job.bytes(layout, 63)), 22.2, 0.05);
   EXPECT_NEAR(gigabytes(predict_stored_bytes(job, 64)), 6.6, 0.05);
   EXPECT_NEAR(gigabytes(predict_sent_bytes(job, layout).value_or(0)), 10.3, 0.05);
   small.data.has_read_times = true;
   job.config.model.recency = 1.0;
-  EXPECT_NEAR(gigabytes(job.bytes(layout, 64)), 20.1, 0.05);
-  EXPECT_NEAR(gigabytes(job.bytes(layout, 63)), 20.2, 0.05);
+  EXPECT_NEAR(gigabytes(job.bytes(layout, 64)), 19.6, 0.05);
+  EXPECT_NEAR(gigabytes(job.bytes(layout, 63)), 22.2, 0.05);
   EXPECT_NEAR(gigabytes(predict_stored_bytes(job, 64)), 9.1, 0.05);
 }
 

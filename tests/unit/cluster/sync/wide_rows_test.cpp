@@ -1,5 +1,5 @@
-// ALS with users apart and Gram partials gathered: the loss of one process on any number of ranks, the same bytes each
-// time, and when this way is chosen.
+// Jobs in which all items are solved from the workers' sums, in both layouts. They have the loss of one process for any
+// number of workers, the same bytes in every run, and the predicted traffic.
 #include <cmath>
 
 #include <gmock/gmock.h>
@@ -7,11 +7,10 @@
 
 #include "concerto/base/error.hpp"
 
+#include "cluster/run/sizing/traffic.hpp"
 #include "compute/backends.hpp"
 #include "ranks.hpp"
 #include "support/same_bytes.hpp"
-#include "train/collective.hpp"
-#include "unit/train/recording_backend.hpp"
 
 namespace concerto {
 namespace {
@@ -21,6 +20,7 @@ using test::planted_data;
 using test::planted_test;
 using test::Ranks;
 using test::same_bytes;
+using test::summed_systems;
 using ::testing::HasSubstr;
 
 TrainOptions als(ObjectiveKind kind, InnerSolver inner) {
@@ -36,7 +36,7 @@ TrainOptions als(ObjectiveKind kind, InnerSolver inner) {
   return options;
 }
 
-TEST(Summing, LossAndMetricsAreThoseOfOneProcess) {
+TEST(SummedSystems, LossAndMetricsAreThoseOfOneProcess) {
   const Dataset ratings = planted_data(700, 90);
   const Dataset clicks = planted_data(700, 90, 0.1, false);
   for (const ObjectiveKind kind :
@@ -44,7 +44,7 @@ TEST(Summing, LossAndMetricsAreThoseOfOneProcess) {
     const Dataset& data = kind == ObjectiveKind::kExplicit ? ratings : clicks;
     const HeldOut held_out = planted_test(data);
     for (const InnerSolver inner : {InnerSolver::kCholesky, InnerSolver::kCg}) {
-      const Case c{&data, &held_out, nullptr, als(kind, inner), 1, Collective::kGrams};
+      const Case c{&data, &held_out, nullptr, als(kind, inner), 1, summed_systems()};
       ThreadPool pool(2);
       const auto backend = make_cpu_backend(pool);
       const TrainResult alone = train(*backend, data, &held_out, nullptr, c.options, std::nullopt, {}, {});
@@ -72,7 +72,7 @@ TEST(Summing, LossAndMetricsAreThoseOfOneProcess) {
 }
 
 // The CPU backend learns the loss in its sweep, and the reference backend measures it.
-TEST(Summing, WorkersAgreeOnTheLossHoweverEachFindsItsShare) {
+TEST(SummedSystems, WorkersAgreeOnTheLossHoweverEachFindsItsShare) {
   const Dataset data = planted_data(700, 90, 0.1, false);
   TrainOptions options = als(ObjectiveKind::kImplicitUnobserved, InnerSolver::kCg);
   options.preconditions = options.accelerate = true;
@@ -81,8 +81,8 @@ TEST(Summing, WorkersAgreeOnTheLossHoweverEachFindsItsShare) {
   ThreadPool pool(1);
   for (const int layout : {0, 1, 2}) {
     for (const Rank sweeping : {1U, 3U}) {
-      Case c{&data, nullptr, nullptr, options, 1, layout == 0 ? Collective::kFactors : Collective::kGrams};
-      c.is_partitioned = layout == 2;
+      Case c{&data, nullptr, nullptr, options, 1, layout == 0 ? ShardedOptions() : summed_systems()};
+      c.layout.is_partitioned = layout == 2;
       c.backend = [&](Rank rank) { return rank < sweeping ? make_cpu_backend(pool) : make_reference_backend(); };
       Ranks run(c, 3);
       run.run();
@@ -96,7 +96,7 @@ TEST(Summing, WorkersAgreeOnTheLossHoweverEachFindsItsShare) {
   }
 }
 
-TEST(Summing, MomentumEarlyStoppingAndSettlingAreThoseOfOneProcess) {
+TEST(SummedSystems, MomentumEarlyStoppingAndSettlingAreThoseOfOneProcess) {
   const Dataset data = planted_data(150, 90);
   const HeldOut held_out = planted_test(data);
   TrainOptions options = als(ObjectiveKind::kExplicit, InnerSolver::kCholesky);
@@ -109,7 +109,7 @@ TEST(Summing, MomentumEarlyStoppingAndSettlingAreThoseOfOneProcess) {
   const auto backend = make_cpu_backend(pool);
   const TrainResult alone = train(*backend, data, &held_out, &held_out, options, std::nullopt, {}, {});
   ASSERT_TRUE(alone.stopped_early);
-  Ranks run({&data, &held_out, &held_out, options, 1, Collective::kGrams}, 3);
+  Ranks run({&data, &held_out, &held_out, options, 1, summed_systems()}, 3);
   run.run();
   for (Rank r = 0; r < 3; ++r) {
     const TrainResult result = run.member(r).trainer->finish();
@@ -120,60 +120,39 @@ TEST(Summing, MomentumEarlyStoppingAndSettlingAreThoseOfOneProcess) {
   }
 }
 
-TEST(Summing, WhatTravelsIsWhatWasPredicted) {
+/// Returns the bytes that all workers have sent in the rounds of an epoch.
+double bytes_of_epoch(const Ranks& run, const TrainOptions& options) {
+  std::uint64_t sum = 0;
+  for (const auto& [kind, bytes] : run.bytes_of_rounds) sum += bytes;
+  return static_cast<double>(sum) / options.epochs;
+}
+
+TEST(SummedSystems, WhatTravelsIsWhatWasPredicted) {
   const Dataset data = planted_data(700, 90);
   for (const ObjectiveKind kind : {ObjectiveKind::kExplicit, ObjectiveKind::kImplicitAlpha}) {
-    Case c{&data, nullptr, nullptr, als(kind, InnerSolver::kCholesky), 1, Collective::kGrams};
+    Case c{&data, nullptr, nullptr, als(kind, InnerSolver::kCholesky), 1, summed_systems()};
     c.options.metrics.clear();
     const Rank ranks = 3;
     Ranks run(c, ranks);
     run.run();
-    const CollectiveBytes bytes = collective_bytes(700, 90, c.options, ranks);
-    const std::uint64_t items = 90 * (10 + (c.options.objective.biases ? 1 : 0)) * sizeof(float) * (ranks - 1);
-    EXPECT_EQ(run.bytes_of_partials + c.options.epochs * items, c.options.epochs * ranks * bytes.grams_epoch);
-    const MoveFacts moves = run.member(0).trainer->moves();
-    EXPECT_EQ(moves.schedule, "summing");
-    EXPECT_EQ(moves.least_bytes_per_epoch, bytes.grams_epoch);
-    EXPECT_THAT(moves.words, HasSubstr(std::to_string(bytes.factors_epoch)));
+    const double bytes = bytes_of_epoch(run, c.options);
+    EXPECT_NEAR(bytes, ranks * predict_traffic(JobShape(data), c.options, c.layout, ranks).sent_bytes, 1e-6);
+    std::uint64_t reported = 0;
+    for (Rank r = 0; r < ranks; ++r) reported += run.member(r).trainer->moves().least_bytes_per_epoch;
+    EXPECT_EQ(reported, bytes);
+    EXPECT_THAT(run.member(0).trainer->moves().words, HasSubstr("are solved from Gram partials"));
   }
 }
 
-TEST(Summing, ACopyOfItemsThatDiffersIsNoticed) {
+TEST(SummedSystems, ACopyOfItemsThatDiffersIsNoticed) {
   const Dataset data = planted_data(700, 90);
-  Case c{&data, nullptr, nullptr, als(ObjectiveKind::kExplicit, InnerSolver::kCholesky), 1, Collective::kGrams};
+  Case c{&data, nullptr, nullptr, als(ObjectiveKind::kExplicit, InnerSolver::kCholesky), 1, summed_systems()};
   c.options.metrics.clear();
   Ranks run(c, 2);
-  bool is_done = false;
-  run.tamper = [&](Rank to, Exchange& received) {
-    if (to != 1 || is_done || received.buffer.size() != sizeof(float) * 15 * 11) return;
-    for (const GatherBlock& block : received.blocks) {
-      if (block.owner == 1 || block.bytes == 0) continue;
-      received.buffer[block.offset + 1] ^= std::byte{1};
-      is_done = true;
-      return;
-    }
+  run.tamper = [](const Ranks::Arrival& piece) {
+    if (piece.kind == RoundKind::kResults && piece.to == 1) piece.bytes[1] ^= std::byte{1};
   };
-  try {
-    run.run();
-    FAIL() << "nobody noticed";
-  } catch (const Error& error) {
-    EXPECT_THAT(error.what(), HasSubstr("of items (rows "));
-    EXPECT_THAT(error.what(), HasSubstr("on rank 1"));
-  }
-}
-
-/// The users of all workers in one table. No worker holds more than its own.
-TrainResult joined_result(Ranks& run, Rank ranks) {
-  TrainResult whole;
-  for (Rank r = 0; r < ranks; ++r) {
-    const std::vector<RowRange> own = owned_rows(run.member(r).trainer->plan().users, r);
-    TrainResult result = run.member(r).trainer->finish();
-    EXPECT_EQ(result.users.held(), own);
-    if (r == 0) whole = result;
-    EXPECT_TRUE(same_bytes(result.items, whole.items));
-    for (const RowRange rows : own) whole.users.copy_rows(result.users, rows, rows.begin);
-  }
-  return whole;
+  EXPECT_THAT(test::error_of(run), ::testing::AllOf(HasSubstr("of items (rows "), HasSubstr("on rank 1")));
 }
 
 TEST(Partitioned, ConjugateGradientGivesTheLossAndFactorsOfOneProcess) {
@@ -191,8 +170,7 @@ TEST(Partitioned, ConjugateGradientGivesTheLossAndFactorsOfOneProcess) {
              nullptr,
              als(kind, InnerSolver::kCg),
              1,
-             Collective::kProducts};
-      c.is_partitioned = true;
+             {.is_partitioned = true, .wide_above = 0}};
       c.options.metrics.clear();
       c.options.rank = rank;
       c.options.cg_steps = steps;
@@ -208,13 +186,13 @@ TEST(Partitioned, ConjugateGradientGivesTheLossAndFactorsOfOneProcess) {
         run.run();
         Ranks again(c, ranks, 4, 2);
         again.run();
-        const TrainResult result = joined_result(run, ranks);
+        const TrainResult result = run.joined_result();
         EXPECT_NEAR(*result.epochs.back().loss, *alone.epochs.back().loss, 1e-5 * *alone.epochs.back().loss);
         for (RowIndex item = 0; item < 90; ++item) {
           EXPECT_NEAR(result.items.row(item)[0], alone.items.row(item)[0], 2e-3);
           EXPECT_NEAR(result.items.bias(item), alone.items.bias(item), 2e-3);
         }
-        EXPECT_TRUE(same_bytes(result.users, joined_result(again, ranks).users));
+        EXPECT_TRUE(test::same_factors(result, again.joined_result()));
       }
     }
   }
@@ -224,7 +202,8 @@ TEST(Partitioned, GramPartialsAndSgdAgreeWithTheReplicatedLayout) {
   const Dataset data = planted_data(700, 90);
   const HeldOut held_out = planted_test(data);
   for (const SolverKind solver : {SolverKind::kAls, SolverKind::kSgd}) {
-    Case c{&data, &held_out, &held_out, als(ObjectiveKind::kExplicit, InnerSolver::kCholesky), 1, Collective::kGrams};
+    Case c{&data, &held_out, &held_out, als(ObjectiveKind::kExplicit, InnerSolver::kCholesky)};
+    if (solver == SolverKind::kAls) c.layout = summed_systems();
     c.options.solver = solver;
     c.options.objective.regularization = 0.002;
     c.options.epochs = 12;
@@ -232,10 +211,10 @@ TEST(Partitioned, GramPartialsAndSgdAgreeWithTheReplicatedLayout) {
     Ranks replicated(c, 3);
     replicated.run();
     const TrainResult expected = replicated.member(0).trainer->finish();
-    c.is_partitioned = true;
+    c.layout.is_partitioned = true;
     Ranks run(c, 3);
     run.run();
-    const TrainResult result = joined_result(run, 3);
+    const TrainResult result = run.joined_result();
     if (solver == SolverKind::kSgd) {  // The ranges of ALS change the order of its sums.
       EXPECT_TRUE(same_bytes(result.users, expected.users) && same_bytes(result.items, expected.items));
     }
@@ -247,8 +226,8 @@ TEST(Partitioned, GramPartialsAndSgdAgreeWithTheReplicatedLayout) {
 TEST(Partitioned, ABackendGetsOnlyTheWorkersUsersAndMeasuresAsOneProcessDoes) {
   const Dataset data = planted_data(700, 90);
   const HeldOut held_out = planted_test(data);
-  Case c{&data, &held_out, nullptr, als(ObjectiveKind::kExplicit, InnerSolver::kCholesky), 1, Collective::kGrams};
-  c.is_partitioned = true;
+  Case c{&data, &held_out, nullptr, als(ObjectiveKind::kExplicit, InnerSolver::kCholesky), 1, summed_systems()};
+  c.layout.is_partitioned = true;
   c.options.metrics.push_back(parse_metric("recall@5"));
   c.options.sampled_users = 200;
   ThreadPool pool(1);
@@ -261,7 +240,7 @@ TEST(Partitioned, ABackendGetsOnlyTheWorkersUsersAndMeasuresAsOneProcessDoes) {
     RowIndex rows = 0;
     for (Rank r = 0; r < 3; ++r) rows += run.member(r).trainer->share().by_user.rows;
     EXPECT_EQ(rows, 700U);
-    const TrainResult result = joined_result(run, 3);
+    const TrainResult result = run.joined_result();
     for (std::size_t e = 0; e < alone.epochs.size(); ++e) {
       EXPECT_NEAR(*result.epochs[e].loss, *alone.epochs[e].loss, 1e-4 * *alone.epochs[e].loss);
       EXPECT_NEAR(result.epochs[e].test[0].second, alone.epochs[e].test[0].second, 1e-4);
@@ -271,69 +250,20 @@ TEST(Partitioned, ABackendGetsOnlyTheWorkersUsersAndMeasuresAsOneProcessDoes) {
   }
 }
 
-TEST(Partitioned, AReplacementGetsJustTheUsersOfTheWorkerThatItReplaces) {
-  const Dataset data = planted_data(3000, 90);
-  const auto owners_after = [&](const std::vector<Lineup>& lineups) {
-    return plan_ranges_after(data.lengths(Side::kUsers), data.lengths(Side::kItems), {}, lineups, 4).users.owners;
-  };
-  std::vector<Rank> expected = owners_after({{0, 1, 2}});
-  for (Rank& place : expected) place = place == 0 ? 2 : place - 1;
-  EXPECT_EQ(owners_after({{0, 1, 2}, {1, 2, 7}}), expected);
-}
-
 TEST(Partitioned, TrafficIsAsPredictedAndDoesNotGrowWithTheUsers) {
   for (const RowIndex users : {700U, 1400U}) {
     const Dataset data = planted_data(users, 90, 0.1, false);
-    Case c{
-        &data, nullptr, nullptr, als(ObjectiveKind::kImplicitUnobserved, InnerSolver::kCg), 1, Collective::kProducts};
-    c.is_partitioned = true;
+    Case c{&data, nullptr, nullptr, als(ObjectiveKind::kImplicitUnobserved, InnerSolver::kCg)};
+    c.layout = {.is_partitioned = true, .wide_above = 0};
     c.options.metrics.clear();
     Ranks run(c, 3);
     run.run();
-    const std::uint64_t results = sizeof(float) * 90 * (3 * 11 + 2) * 2;
-    EXPECT_EQ(run.bytes_of_partials + c.options.epochs * results,
-              collective_bytes(1, 90, c.options, 3).products_epoch * c.options.epochs * 3);
+    const std::size_t of_items = data.lengths(Side::kItems).rows_with_entries() * wide_row_floats(c.options, false) * 2;
+    const std::size_t of_grams = SystemLayout{c.options.rank, false}.gram_floats() * 2 * 3 * 2;
+    EXPECT_EQ(bytes_of_epoch(run, c.options), (of_items + of_grams) * sizeof(float));
+    EXPECT_NEAR(bytes_of_epoch(run, c.options) / predict_traffic(JobShape(data), c.options, c.layout, 3).sent_bytes,
+                3.0, 1e-3);
   }
-}
-
-TEST(Collective, IsTheOneOfFewerBytesWherePartialsCanBeHad) {
-  TrainOptions options = als(ObjectiveKind::kExplicit, InnerSolver::kCholesky);
-  options.rank = 16;
-  const CollectiveWish any;
-  EXPECT_EQ(choose_collective(300'000, 300, options, 2, any), Collective::kGrams);
-  EXPECT_EQ(choose_collective(300'000, 300'000, options, 2, any), Collective::kFactors);
-  EXPECT_EQ(choose_collective(300, 300'000, options, 2, any), Collective::kFactors);
-  EXPECT_EQ(choose_collective(300'000, 300, options, 1, any), Collective::kFactors) << "nothing travels";
-  options.inner = InnerSolver::kCg;
-  EXPECT_EQ(choose_collective(300'000, 300, options, 2, any), Collective::kGrams);
-  options.rank = 64;
-  EXPECT_EQ(choose_collective(300'000, 300, options, 2, any), Collective::kFactors) << "forming costs more";
-  options.inner = InnerSolver::kCholesky;
-  EXPECT_EQ(choose_collective(300'000, 300, options, 2, any), Collective::kGrams);
-
-  const CollectiveWish deterministic{CollectiveWish::Kind::kAuto, true};
-  EXPECT_EQ(choose_collective(300'000, 300, options, 2, deterministic), Collective::kFactors);
-  options.solver = SolverKind::kSubspace;
-  EXPECT_EQ(choose_collective(300'000, 300, options, 2, any), Collective::kFactors);
-}
-
-TEST(Collective, AWishIsGrantedOrRefusedWithItsReason) {
-  TrainOptions options = als(ObjectiveKind::kExplicit, InnerSolver::kCholesky);
-  const CollectiveWish grams{CollectiveWish::Kind::kGrams, false};
-  EXPECT_EQ(choose_collective(10, 10, options, 2, grams), Collective::kGrams);
-  EXPECT_EQ(choose_collective(300'000, 300, options, 2, {CollectiveWish::Kind::kFactors, false}), Collective::kFactors);
-  const auto reason = [&](const CollectiveWish& wish) -> std::string {
-    try {
-      (void)choose_collective(10, 10, options, 2, wish);
-      return "";
-    } catch (const Error& error) {
-      EXPECT_THAT(error.where(), HasSubstr("replication.collective"));
-      return error.message();
-    }
-  };
-  EXPECT_THAT(reason({CollectiveWish::Kind::kGrams, true}), HasSubstr("compute.deterministic"));
-  options.solver = SolverKind::kSgd;
-  EXPECT_THAT(reason(grams), HasSubstr("solver.kind"));
 }
 
 }  // namespace
