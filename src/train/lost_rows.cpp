@@ -72,12 +72,6 @@ void LostRowSolver::estimate_rates(std::span<const RowRange> rows, std::span<flo
   }
 }
 
-FactorTable copy_held_rows(const FactorTable& table, RowRange rows) {
-  FactorTable copy({rows.size(), table.rank(), table.shape().biases});
-  for (const RowRange part : rows_within(table.held(), rows)) copy.copy_rows(table, part, part.begin - rows.begin);
-  return copy;
-}
-
 RowReader make_completing_reader(Backend& backend, const Dataset& data, const TrainOptions& options, Side side,
                                  const FactorTable& held, FactorTable fixed) {
   struct ReaderState {

@@ -8,6 +8,7 @@
 #include "train/features/row_priors.hpp"
 #include "train/row_store.hpp"
 #include "train/solvers/row_solver.hpp"
+#include "train/spread_rows.hpp"
 #include "train/trainer.hpp"
 
 namespace concerto {
@@ -43,9 +44,6 @@ class LostRowSolver {
   RowPriors* priors_;
   std::unique_ptr<RowSweep> sweep_;
 };
-
-/// Returns `rows` of a partial matrix as a table of their own. Those that it does not hold are zero.
-[[nodiscard]] FactorTable copy_held_rows(const FactorTable& table, RowRange rows);
 
 /// Returns a reader for all rows of `side`. It copies the rows that `held` has, and solves the others against `fixed`
 /// on demand. `backend`, `data` and `held` must outlive the reader.

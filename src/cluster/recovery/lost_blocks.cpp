@@ -126,7 +126,7 @@ class TeamRepair {
     constexpr int kTurns = 2;
     const Side home = problem_.home;
     const std::vector<RowIndex> unmirrored = take_from_mirrors(other_side(home));
-    const std::vector<RowIndex> of_home = rows_where(lost(home), [](RowIndex) { return true; });
+    const std::vector<RowIndex> of_home = list_rows(lost(home));
     solve(home, of_home);
     for (int turn = team_.any(!unmirrored.empty()) ? 0 : kTurns; turn < kTurns; ++turn) {
       solve(other_side(home), unmirrored);
@@ -159,7 +159,7 @@ class TeamRepair {
         const Rank owner = shards.owners[block_of(shards, row)];
         if (!has_rows(all_lost[owner], {row, row + 1})) continue;
         rows[owner].push_back(row);
-        append_row(*table, k, values[owner]);
+        append_factors(*table, k, values[owner]);
       }
     }
     rows = exchange_lists(team_, rows);
@@ -170,7 +170,7 @@ class TeamRepair {
       for (std::size_t member = 0; member < team_.size(); ++member) {
         if (are_exact[member] != is_exact) continue;
         restored.add(rows[member]);
-        read_rows(values[member], rows[member], made(side));
+        read_appended_rows(values[member], rows[member], made(side));
       }
     }
     const RowLengths lengths = problem_.data.lengths(side);
@@ -179,28 +179,12 @@ class TeamRepair {
 
   FactorTable fetch(Side side, std::span<const RowIndex> rows) {
     const TableShards& shards = factors_.plan.of(side);
-    RowsByPeer wanted(team_.size());
-    RowsByPeer places(team_.size());
-    for_each_with_block(shards, rows, [&](std::size_t block, RowIndex k) {
-      wanted[shards.owners[block]].push_back(rows[k]);
-      places[shards.owners[block]].push_back(k);
-    });
-    const RowsByPeer asked = exchange_lists(team_, wanted);
-    std::vector<data::Message> values(team_.size());
-    std::vector<std::size_t> next(team_.size());
+    std::vector<RowRange> own;
     for (std::size_t b = 0; b < shards.blocks.size(); ++b) {
-      std::optional<FactorTable> block;
-      for (std::size_t member = 0; member < team_.size(); ++member) {
-        for (std::size_t& k = next[member]; k < asked[member].size() && asked[member][k] < shards.blocks[b].end; ++k) {
-          if (!block) block = own_block(side, b);
-          append_row(*block, asked[member][k] - shards.blocks[b].begin, values[member]);
-        }
-      }
+      if (shards.owners[b] == team_.index()) own.push_back(shards.blocks[b]);
     }
-    values = team_.exchange(std::move(values));
-    FactorTable table = table_for(problem_.options, rows.size());
-    for (std::size_t member = 0; member < team_.size(); ++member) read_rows(values[member], places[member], table);
-    return table;
+    const auto read = [&](RowRange block) { return own_block(side, block_of(shards, block.begin)); };
+    return fetch_rows(team_, own, read, made(side).shape(), rows);
   }
 
   void solve(Side side, std::span<const RowIndex> rows) {
@@ -218,22 +202,6 @@ class TeamRepair {
     const EntryIndex most = std::max(kLeastEntries, problem_.data.entries() / team_.size() / kBatchesOfShare);
     while (team_.any(!solver.is_done()))
       solver.solve_batch(most, factors_.priors.at(static_cast<std::size_t>(side)), made(side));
-  }
-
-  static void append_row(const FactorTable& table, RowIndex row, data::Message& to) {
-    to.append_range(std::as_bytes(table.row(row)));
-    if (table.shape().biases) to.append_range(std::as_bytes(table.biases().subspan(row, 1)));
-  }
-
-  static void read_rows(std::span<const std::byte> from, std::span<const RowIndex> rows, FactorTable& table) {
-    const auto take = [&from](std::span<float> to) {
-      std::ranges::copy(from.first(to.size_bytes()), std::as_writable_bytes(to).begin());
-      from = from.subspan(to.size_bytes());
-    };
-    for (const RowIndex row : rows) {
-      take(table.row(row));
-      if (table.shape().biases) take(table.biases().subspan(row, 1));
-    }
   }
 
   const LostRowProblem& problem_;

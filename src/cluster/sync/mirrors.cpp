@@ -30,7 +30,7 @@ RowSet named_rows(TrainingRun& run, Side side) {
     for (const UnknownEntry& entry : part->unknown) named.add({&entry.item, entry.item != kNoRow ? 1U : 0U});
   }
   if (run.sharding.fetch_rounds == 0 && named.number().size() >= all.end - all.end / kOneInMissing)
-    named.add(rows_where({&all, 1}, [](RowIndex) { return true; }));
+    named.add(list_rows({&all, 1}));
   return named;
 }
 

@@ -55,13 +55,4 @@ RowRoute route_to_all(const RowStore& source, const TableShards& shards, const S
   return route_from(source, std::move(own), std::move(parts), destination, received);
 }
 
-RowsByPeer exchange_lists(const data::Team& team, const RowsByPeer& lists) {
-  std::vector<data::Message> messages(lists.size());
-  for (std::size_t peer = 0; peer < lists.size(); ++peer) append_fields(messages[peer], lists[peer]);
-  RowsByPeer received;
-  for (const data::Message& message : team.exchange(std::move(messages)))
-    RecordDecoder(message).read_trusted(received.emplace_back());
-  return received;
-}
-
 }  // namespace concerto

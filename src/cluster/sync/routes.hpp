@@ -4,15 +4,12 @@
 #include <span>
 #include <vector>
 
-#include "base/team.hpp"
 #include "cluster/sync/transfer.hpp"
 #include "train/row_store.hpp"
 #include "train/shards.hpp"
+#include "train/spread_rows.hpp"
 
 namespace concerto {
-
-/// A list of rows for each worker.
-using RowsByPeer = std::vector<std::vector<RowIndex>>;
 
 struct RowRoute {
   RowList sent;      ///< The row of the source matrix for each row of the outgoing array.
@@ -32,9 +29,6 @@ struct RowRoute {
 [[nodiscard]] RowRoute route_to_all(const RowStore& source, const TableShards& shards, const ShardedOptions& sharding,
                                     std::span<const RowIndex> rows, const RowStore& destination);
 
-/// Sends `lists[k]` to worker k, and returns the list from each worker.
-[[nodiscard]] RowsByPeer exchange_lists(const data::Team& team, const RowsByPeer& lists);
-
 /// Calls visit(block, k) for each row `rows[k]` of an ascending list.
 void for_each_with_block(const TableShards& shards, std::span<const RowIndex> rows, const auto& visit) {
   std::size_t block = 0;
@@ -42,17 +36,6 @@ void for_each_with_block(const TableShards& shards, std::span<const RowIndex> ro
     while (shards.blocks[block].end <= rows[k]) ++block;
     visit(block, k);
   }
-}
-
-/// Returns the rows of `ranges` for which `is_chosen` is true.
-[[nodiscard]] std::vector<RowIndex> rows_where(std::span<const RowRange> ranges, const auto& is_chosen) {
-  std::vector<RowIndex> rows;
-  for (const RowRange range : ranges) {
-    for (RowIndex row = range.begin; row < range.end; ++row) {
-      if (is_chosen(row)) rows.push_back(row);
-    }
-  }
-  return rows;
 }
 
 }  // namespace concerto

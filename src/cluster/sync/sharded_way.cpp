@@ -69,7 +69,7 @@ std::span<const float> ShardedWay::move_now(const RowRoute& route, const RowStor
 RowStore ShardedWay::fetch_items(RowRange rows) {
   const RowStore& own = run_.items.store;
   RowStore batch = RowStore::zeros(run_.backend, {rows.size(), run_.options.rank, run_.objective.biases});
-  const std::vector<RowIndex> all = rows_where({&rows, 1}, [](RowIndex) { return true; });
+  const std::vector<RowIndex> all = list_rows({&rows, 1});
   const RowRoute route = route_to_all(own, run_.plan.items, run_.sharding, all, batch);
   batch.unpack_listed(move_now(route, own).data(), route.received.rows());
   return batch;

@@ -111,8 +111,7 @@ void WideRows::connect(const data::Team& team, RowStore* copies, const std::func
     const std::vector<RowIndex> own = rows_of(tile, tile.slices[run_.sharding.rank]);
     RoundShape shape{{}, tile.slices, packed_floats(owners.shape(), false)};
     std::vector<RowIndex> sent = join_lists(by_tile[t], shape.to);
-    tile.from_owners = {owners.list(sent), table_.list(rows_where({&tile.rows, 1}, [](RowIndex) { return true; })),
-                        std::move(shape)};
+    tile.from_owners = {owners.list(sent), table_.list(list_rows({&tile.rows, 1})), std::move(shape)};
     for (RowIndex& row : sent) row = static_cast<RowIndex>(std::ranges::lower_bound(own, row) - own.begin());
     tile.places = {run_.backend, std::move(sent)};
     tile.own = owners.list(own);
