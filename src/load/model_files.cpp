@@ -10,11 +10,12 @@
 
 #include "concerto/base/error.hpp"
 
+#include "compute/row_copies.hpp"
 #include "config/paths.hpp"
 #include "data/partition.hpp"
 #include "io/storage/listing_cache.hpp"
 #include "machine/memory.hpp"
-#include "model/adjustments.hpp"
+#include "model/model_reader.hpp"
 
 namespace concerto {
 namespace {
@@ -43,18 +44,18 @@ RowIndex count_known(const IdMap& ids, const IdMap& old_ids) {
   return count;
 }
 
-void read_known_users(const Model& old, const IdMap& ids, FactorTable& users) {
+void read_known_rows(const Model& old, const Dataset& data, Side side, FactorTable& table) {
+  const bool of_users = side == Side::kUsers;
   std::vector<std::pair<RowIndex, RowIndex>> sources;
-  match_ids(ids, users.held(), old.user_ids,
+  match_ids(of_users ? data.users() : data.items(), table.held(), of_users ? old.user_ids : old.item_ids,
             [&](RowIndex row, RowIndex old_row) { sources.emplace_back(old_row, row); });
   std::ranges::sort(sources);
   auto next = sources.begin();
-  for (const RowRange batch : user_batches(old)) {
+  for (const RowRange batch : cut_batches((of_users ? old.users : old.items).rows(), table.stride() * sizeof(float))) {
     if (next == sources.end() || next->first >= batch.end) continue;
-    const FactorTable read = user_rows(old, batch);
-    for (; next != sources.end() && next->first < batch.end; ++next) {
-      users.copy_rows(read, {next->first - batch.begin, next->first - batch.begin + 1}, next->second);
-    }
+    const FactorTable read = old.reader_of(side)(batch);
+    for (; next != sources.end() && next->first < batch.end; ++next)
+      copy_factors(read, next->first - batch.begin, table, next->second);
   }
 }
 
@@ -80,9 +81,8 @@ void load_all_users(Model& model) {
 std::optional<WarmStartFactors> load_warm_start(const std::filesystem::path& path, const Dataset& data,
                                                 const TrainOptions& options, const Log* log) {
   if (path.empty()) return std::nullopt;
-  const auto opened = std::make_shared<Model>(load_model_lazily(path, SeenPart::kNone));
-  if (adjustments_of(*opened).recency > 0.0) *opened = load_model_lazily(path, SeenPart::kPairsAndValues);
-  if (const RowReader& read = adjustments_of(*opened).trained_users) opened->read_users = read;
+  const auto opened =
+      std::make_shared<const Model>(load_model_without_factors(path, SeenPart::kNone, ModelFactors::kUnadjusted));
   const Model& old = *opened;
   const auto describe = [](std::uint32_t rank, bool biases) {
     return fmt::format("rank {} {} biases", rank, biases ? "with" : "without");
@@ -94,15 +94,8 @@ std::optional<WarmStartFactors> load_warm_start(const std::filesystem::path& pat
                             describe(options.rank, options.objective.biases)),
                 "model.warm_start");
   }
-  WarmStartFactors warm{[opened, &data](FactorTable& users) { read_known_users(*opened, data.users(), users); },
-                        FactorTable({data.items().size(), options.rank, options.objective.biases}), old.trained_pairs,
-                        old.lineage};
-  initialize(warm.items, Side::kItems, options.seed, options.init_stddev);
-  match_ids(data.items(), warm.items.held(), old.item_ids, [&](RowIndex row, RowIndex old_row) {
-    warm.items.copy_rows(trained_items(old), {old_row, old_row + 1}, row);
-  });
-  opened->items = {};
-  opened->adjustments = nullptr;
+  const auto read = [opened, &data](Side side, FactorTable& table) { read_known_rows(*opened, data, side, table); };
+  WarmStartFactors warm{{.read = read}, old.trained_pairs, old.lineage};
   if (log == nullptr) return warm;
   const RowIndex users = count_known(data.users(), old.user_ids);
   const RowIndex items = count_known(data.items(), old.item_ids);
@@ -119,7 +112,7 @@ std::optional<WarmStartFactors> load_warm_start(const std::filesystem::path& pat
 }
 
 std::optional<WarmStart> to_warm_start(const std::optional<WarmStartFactors>& warm) {
-  return warm ? std::optional<WarmStart>({nullptr, &warm->items, warm->read_users}) : std::nullopt;
+  return warm ? std::optional(warm->start) : std::nullopt;
 }
 
 }  // namespace concerto

@@ -24,11 +24,10 @@ namespace concerto {
 /// Loads all user factors into memory if the model reads them on demand. Throws Error{kOutOfMemory} if they do not fit.
 void load_all_users(Model& model);
 
-/// The factors of an earlier model, mapped to the rows of a new data set. The data set must outlive this object.
+/// The factors of an earlier model, which are read on demand for the rows of a new data set. The data set must outlive
+/// this object.
 struct WarmStartFactors {
-  /// Overwrites the rows of the users that the model knows. See `WarmStart::read_users`.
-  std::function<void(FactorTable&)> read_users;
-  FactorTable items;         ///< Items that the model does not know have random initial factors.
+  WarmStart start;
   PairSample trained_pairs;  ///< A sample of the pairs that the model was trained on.
   std::shared_ptr<Lineage> lineage;
 };
@@ -37,7 +36,7 @@ struct WarmStartFactors {
 /// implicit feedback. Throws Error{kBadInput} if its rank or its use of biases differs from `options`.
 [[nodiscard]] std::optional<WarmStartFactors> load_warm_start(const std::filesystem::path& path, const Dataset& data,
                                                               const TrainOptions& options, const Log* log);
-/// Converts `warm` to the form that `train` takes. `warm` must outlive the result.
+/// Converts `warm` to the form that `train` takes.
 [[nodiscard]] std::optional<WarmStart> to_warm_start(const std::optional<WarmStartFactors>& warm);
 
 }  // namespace concerto

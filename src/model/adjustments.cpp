@@ -59,7 +59,7 @@ RowReader make_row_reader(FactorTable table) {
   };
 }
 
-void model::write_adjustments(const Adjustments& adjustments, const WriteBytes& write) {
+std::vector<std::byte> model::encode_adjustments(const Adjustments& adjustments) {
   RecordEncoder out;
   const RepeatSettings& repeats = adjustments.repeats;
   out(repeats.weight > 0.0 ? kAdjustmentsVersion : 1U);
@@ -67,12 +67,11 @@ void model::write_adjustments(const Adjustments& adjustments, const WriteBytes& 
   out(adjustments.trend_half_life, adjustments.recency, adjustments.cold_share.value_or(-1.0));
   out(adjustments.trend, adjustments.recent, adjustments.new_items);
   out.each(adjustments.filtered_items, [&out](const std::string& id) { out(id); });
-  write(std::move(out).bytes());
-  if (adjustments.trained_items) write_packed_rows(*adjustments.trained_items, write);
+  return std::move(out).bytes();
 }
 
-Adjustments model::read_adjustments(std::span<const std::byte> image, const TableShape& items,
-                                    const std::string& where) {
+Adjustments model::decode_adjustments(std::span<const std::byte>& image, const TableShape& items,
+                                      const std::string& where) {
   RecordDecoder in(image);
   const auto version = in.next<std::uint32_t>();
   if (version == 0 || version > kAdjustmentsVersion)
@@ -93,10 +92,10 @@ Adjustments model::read_adjustments(std::span<const std::byte> image, const Tabl
   in(adjustments.new_items);
   in.require(std::ranges::all_of(adjustments.new_items, [&items](RowIndex item) { return item < items.rows; }));
   in.each(adjustments.filtered_items, [&in](std::string& id) { in(id); });
+  image = in.rest();
   if (in.is_whole()) return adjustments;
-  if (!in.ok() || items.biases || in.rest().size() != std::uint64_t{items.rows} * items.rank * sizeof(float))
+  if (!in.ok() || items.biases || image.size() != std::uint64_t{items.rows} * items.rank * sizeof(float))
     throw Error(ErrorCode::kCorrupt, "the adjustments do not match the model", where);
-  adjustments.trained_items = std::make_shared<const FactorTable>(read_packed_rows(in.rest(), items.rank, where));
   return adjustments;
 }
 

@@ -92,12 +92,14 @@ namespace model {
 
 using WriteBytes = std::function<void(std::span<const std::byte>)>;
 
-/// Serializes the adjustments, except `trained_users`, `seconds` and `own_counts`, which have their own files.
-void write_adjustments(const Adjustments& adjustments, const WriteBytes& write);
-/// Parses the output of `write_adjustments`. Throws Error{kCorrupt} if it does not match `items`, the shape of the
-/// model's item matrix. `where` is the error's location.
-[[nodiscard]] Adjustments read_adjustments(std::span<const std::byte> image, const TableShape& items,
-                                           const std::string& where);
+/// Returns the beginning of the adjustments' file, which `trained_items` follow as packed rows. `trained_users`,
+/// `seconds` and `own_counts` have their own files.
+[[nodiscard]] std::vector<std::byte> encode_adjustments(const Adjustments& adjustments);
+/// Parses the beginning of the adjustments' file, and leaves the packed rows of `trained_items` in `image`, if there
+/// are any. Throws Error{kCorrupt} if the file does not match `items`, the shape of the model's item matrix. `where` is
+/// the error's location.
+[[nodiscard]] Adjustments decode_adjustments(std::span<const std::byte>& image, const TableShape& items,
+                                             const std::string& where);
 
 /// These two functions convert between a factor matrix without biases and its rows as unpadded bytes.
 void write_packed_rows(const FactorTable& table, const WriteBytes& write);

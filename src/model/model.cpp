@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <chrono>
 #include <exception>
+#include <functional>
 #include <thread>
 
 #include "concerto/base/error.hpp"
@@ -17,6 +18,7 @@
 #include "io/storage/remote_directory.hpp"
 #include "io/storage/replacing.hpp"
 #include "io/storage/storage.hpp"
+#include "model/adjustments.hpp"
 #include "model/lineage.hpp"
 #include "model/manifest.hpp"
 #include "model/model_files.hpp"
@@ -38,15 +40,38 @@ Model read_model(const fs::path& folder, SeenPart seen, std::uint64_t& digest) {
   return result;
 }
 
+/// Sets `table` to the shape of a side, and returns a reader for its rows. The rows of format 1 have only one checksum,
+/// so they are loaded whole.
+RowReader open_side(const std::shared_ptr<const ModelReader>& reader, Side side, FactorTable& table) {
+  table = FactorTable::partial(reader->shape(side));
+  if (reader->piece_rows(side) == std::min(chunk_rows(table.rows()), table.rows()))
+    return [reader, side](RowRange rows) { return reader->rows(side, rows); };
+  return make_row_reader(reader->rows(side, {0, table.rows()}));
+}
+
 Model open_lazily(const fs::path& folder, SeenPart seen, std::uint64_t& digest) {
   const auto reader = std::make_shared<const ModelReader>(folder, ModelReader::Arrays::kMapped);
   const TableShape users = reader->shape(Side::kUsers);
   if (reader->piece_rows(Side::kUsers) != std::min(chunk_rows(users.rows), users.rows))
     return read_model(folder, seen, digest);
   Model result = reader->without_factors();
-  result.users = FactorTable::partial(users);
-  result.read_users = [reader](RowRange rows) { return reader->rows(Side::kUsers, rows); };
+  result.read_users = open_side(reader, Side::kUsers, result.users);
   result.items = reader->rows(Side::kItems, {0, reader->shape(Side::kItems).rows});
+  reader->read_training_data(seen, result);
+  digest = reader->digest();
+  return result;
+}
+
+Model open_without_factors(ModelFactors factors, const fs::path& folder, SeenPart seen, std::uint64_t& digest) {
+  const auto reader = std::make_shared<const ModelReader>(folder, ModelReader::Arrays::kMapped);
+  RowReader items;
+  Model result = reader->without_factors(&items);
+  result.read_users = open_side(reader, Side::kUsers, result.users);
+  result.read_items = open_side(reader, Side::kItems, result.items);
+  if (factors == ModelFactors::kUnadjusted) {
+    if (const RowReader users = reader->trained_users()) result.read_users = users;
+    if (items) result.read_items = items;
+  }
   reader->read_training_data(seen, result);
   digest = reader->digest();
   return result;
@@ -90,7 +115,7 @@ auto read_what_is_meant(const fs::path& path, const Read& read) {
 }
 
 /// Naming a version is a way to go back to it, so its successor may replace the version that is current now.
-Model load_with_lineage(const fs::path& path, SeenPart seen, decltype(read_model) read) {
+Model load_with_lineage(const fs::path& path, SeenPart seen, const auto& read) {
   const auto lineage = std::make_shared<Lineage>();
   const bool names_version = !split_reference(path).version.empty();
   if (names_version) lineage->record_current_digest(path);
@@ -115,6 +140,10 @@ Model load_model(const fs::path& path, SeenPart seen) {
 
 Model load_model_lazily(const fs::path& path, SeenPart seen) {
   return load_with_lineage(path, seen, open_lazily);
+}
+
+Model load_model_without_factors(const fs::path& path, SeenPart seen, ModelFactors factors) {
+  return load_with_lineage(path, seen, std::bind_front(open_without_factors, factors));
 }
 
 void verify_model(const fs::path& path) {

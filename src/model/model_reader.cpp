@@ -86,7 +86,7 @@ class ModelReader::Impl {
   }
   [[nodiscard]] RowIndex piece_rows(Side side) const noexcept { return piece_rows_[static_cast<std::size_t>(side)]; }
 
-  [[nodiscard]] Model without_factors() const {
+  [[nodiscard]] Model without_factors(RowReader* trained_items) const {
     Model result;
     result.metadata() = static_cast<const ModelMetadata&>(manifest_);
     result.user_ids = ids(Side::kUsers);
@@ -95,10 +95,7 @@ class ModelReader::Impl {
     result.trained_pairs.lowest = read_array<std::uint64_t>(model::kTrainedPairs);
     result.key = key_;
     result.readership = readership_;
-    if (files_.contains(model::kAdjustments)) {
-      result.adjustments = std::make_shared<const Adjustments>(model::read_adjustments(
-          read_content(model::kAdjustments).bytes(), shape(Side::kItems), (folder_ / model::kAdjustments).string()));
-    }
+    if (files_.contains(model::kAdjustments)) mutable_adjustments(result) = read_adjustments(trained_items);
     for (const Side side : {Side::kUsers, Side::kItems}) {
       const std::string_view name = model::names_of(side).features;
       if (!files_.contains(name)) continue;
@@ -144,8 +141,40 @@ class ModelReader::Impl {
                                                         features.map->weights.rows(), (folder_ / name).string()));
   }
 
+  /// Returns a reader for the unadjusted user factors. The whole file is verified now, even if it is read later,
+  /// because its checksummed pieces are not aligned with rows.
+  [[nodiscard]] RowReader trained_users() const {
+    if (!files_.contains(model::kTrainedUsers)) return {};
+    const std::string where = (folder_ / model::kTrainedUsers).string();
+    if (!uses_mmap_) {
+      return [all = std::make_shared<const MappedFile>(read_content(model::kTrainedUsers)), size = row_bytes(),
+              rank = manifest_.rank, where](RowRange rows) {
+        return model::read_packed_rows(all->bytes().subspan(rows.begin * size, rows.size() * size), rank, where);
+      };
+    }
+    const File& file = files_.at(model::kTrainedUsers);
+    const auto read = [input = file.input, size = row_bytes()](RowRange rows) {
+      return MappedFile::in_memory(rows.size() * size, [&](auto bytes) { input->read_at(rows.begin * size, bytes); });
+    };
+    constexpr std::uint64_t kReadBytes = std::uint64_t{4} << 20U;
+    std::vector<std::byte> bytes;
+    for (std::uint64_t piece = 0, at = 0; at < file.listed->bytes; ++piece) {
+      ChecksumStream sum;
+      for (const std::uint64_t end = std::min(file.listed->bytes, at + file.piece_bytes()); at < end;
+           at += bytes.size()) {
+        bytes.resize(std::min(kReadBytes, end - at));
+        file.input->read_at(at, bytes);
+        sum.update(bytes);
+      }
+      if (sum.digest() != file.listed->checksums[piece]) throw_corrupt(model::kTrainedUsers, kWrongChecksum);
+    }
+    return [read, rank = manifest_.rank, where](RowRange rows) {
+      return model::read_packed_rows(read(rows).bytes(), rank, where);
+    };
+  }
+
   void read_users_and_times(const SeenItems* seen, Adjustments& adjustments) const {
-    if (files_.contains(model::kTrainedUsers)) adjustments.trained_users = trained_users();
+    adjustments.trained_users = trained_users();
     if (seen == nullptr || !files_.contains(model::kSeenTimes)) return;
     const auto contents = std::make_shared<std::vector<MappedFile>>();
     const std::span<const double> seconds = load_array_view<double>(model::kSeenTimes, *contents);
@@ -246,35 +275,24 @@ class ModelReader::Impl {
     return found == files.end() ? nullptr : &*found;
   }
 
-  /// Returns a reader for the unadjusted user factors. The whole file is verified now, even if it is read later,
-  /// because its checksummed pieces are not aligned with rows.
-  [[nodiscard]] RowReader trained_users() const {
-    const std::string where = (folder_ / model::kTrainedUsers).string();
-    if (!uses_mmap_) {
-      return [all = std::make_shared<const MappedFile>(read_content(model::kTrainedUsers)), size = row_bytes(),
-              rank = manifest_.rank, where](RowRange rows) {
-        return model::read_packed_rows(all->bytes().subspan(rows.begin * size, rows.size() * size), rank, where);
-      };
-    }
-    const File& file = files_.at(model::kTrainedUsers);
-    const auto read = [input = file.input, size = row_bytes()](RowRange rows) {
-      return MappedFile::in_memory(rows.size() * size, [&](auto bytes) { input->read_at(rows.begin * size, bytes); });
+  /// If `trained_items` is not null, it gets a reader in place of `Adjustments::trained_items`.
+  [[nodiscard]] Adjustments read_adjustments(RowReader* trained_items) const {
+    const std::string where = (folder_ / model::kAdjustments).string();
+    const auto file = std::make_shared<const MappedFile>(read_content(model::kAdjustments));
+    std::span<const std::byte> items = file->bytes();
+    Adjustments adjustments = model::decode_adjustments(items, shape(Side::kItems), where);
+    if (items.empty()) return adjustments;
+    const auto read = [file, items, size = row_bytes(), rank = manifest_.rank, where](RowRange rows) {
+      FactorTable table = model::read_packed_rows(items.subspan(rows.begin * size, rows.size() * size), rank, where);
+      drop_file_pages(file->bytes());
+      return table;
     };
-    constexpr std::uint64_t kReadBytes = std::uint64_t{4} << 20U;
-    std::vector<std::byte> bytes;
-    for (std::uint64_t piece = 0, at = 0; at < file.listed->bytes; ++piece) {
-      ChecksumStream sum;
-      for (const std::uint64_t end = std::min(file.listed->bytes, at + file.piece_bytes()); at < end;
-           at += bytes.size()) {
-        bytes.resize(std::min(kReadBytes, end - at));
-        file.input->read_at(at, bytes);
-        sum.update(bytes);
-      }
-      if (sum.digest() != file.listed->checksums[piece]) throw_corrupt(model::kTrainedUsers, kWrongChecksum);
+    if (trained_items != nullptr) {
+      *trained_items = read;
+    } else {
+      adjustments.trained_items = std::make_shared<const FactorTable>(read({0, manifest_.items}));
     }
-    return [read, rank = manifest_.rank, where](RowRange rows) {
-      return model::read_packed_rows(read(rows).bytes(), rank, where);
-    };
+    return adjustments;
   }
 
   /// Returns the verified content of a file, or empty content if the model has no such file.
@@ -515,8 +533,11 @@ TableShape ModelReader::shape(Side side) const noexcept {
 RowIndex ModelReader::piece_rows(Side side) const noexcept {
   return impl_->piece_rows(side);
 }
-Model ModelReader::without_factors() const {
-  return impl_->without_factors();
+Model ModelReader::without_factors(RowReader* trained_items) const {
+  return impl_->without_factors(trained_items);
+}
+RowReader ModelReader::trained_users() const {
+  return impl_->trained_users();
 }
 std::shared_ptr<const SeenItems> ModelReader::seen(SeenPart part) const {
   return impl_->seen(part);

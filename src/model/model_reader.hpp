@@ -32,8 +32,11 @@ class ModelReader {
   /// form one piece.
   [[nodiscard]] RowIndex piece_rows(Side side) const noexcept;
 
-  /// Returns the model with empty factor matrices and without seen items.
-  [[nodiscard]] Model without_factors() const;
+  /// Returns the model with empty factor matrices and without seen items. If `trained_items` is not null, it gets a
+  /// reader for the unadjusted items of a model that has them, and these are not loaded.
+  [[nodiscard]] Model without_factors(RowReader* trained_items = nullptr) const;
+  /// Returns a reader for the unadjusted users, or an empty one if the model has none.
+  [[nodiscard]] RowReader trained_users() const;
   /// Returns the seen items, or null if `part` is `kNone` or the model does not store them.
   [[nodiscard]] std::shared_ptr<const SeenItems> seen(SeenPart part) const;
   /// Adds the seen items and the repeat counts to a model from `without_factors`. With `SeenPart::kPairsAndValues`,
@@ -50,5 +53,11 @@ class ModelReader {
   class Impl;
   std::unique_ptr<Impl> impl_;
 };
+
+enum class ModelFactors : std::uint8_t { kAdjusted, kUnadjusted };
+
+/// Works like `load_model_lazily`, but both sides are read on demand. Its readers return the chosen `factors`.
+[[nodiscard]] Model load_model_without_factors(const std::filesystem::path& path, SeenPart seen,
+                                               ModelFactors factors = ModelFactors::kAdjusted);
 
 }  // namespace concerto

@@ -125,7 +125,14 @@ std::vector<FileRecord> write_seen(const RemainingFiles& out, const SeenItems& s
 std::vector<FileRecord> write_adjustment_files(const RemainingFiles& out, const Model& model, bool keeps_seen) {
   const Adjustments& adjustments = *model.adjustments;
   std::vector<FileRecord> files;
-  out.add(files, model::kAdjustments, [&](const auto& write) { model::write_adjustments(adjustments, write); });
+  const std::vector<std::byte> head = model::encode_adjustments(adjustments);
+  const std::shared_ptr<const FactorTable>& items = adjustments.trained_items;
+  const auto produce_items = [&](const auto& write) {
+    write(head);
+    if (items) model::write_packed_rows(*items, write);
+  };
+  out.add(files, model::kAdjustments, produce_items,
+          items ? model::checksum_piece_bytes(head.size() + items->rows() * row_bytes(items->shape())) : 0);
   if (adjustments.trained_users) {
     const auto produce = [&](const auto& write) {
       for (const RowRange rows : user_batches(model)) model::write_packed_rows(adjustments.trained_users(rows), write);

@@ -31,7 +31,7 @@ std::uint64_t base_training_bytes(const Config& config, MemoryShape shape, std::
   const unsigned copies = kept * (config.output.snapshots.empty() ? 1 : 2) + (config.solver.refit ? 1 : 0);
   const std::uint64_t users = FactorTable::bytes({shape.users, shape.rank, shape.biases});
   const std::uint64_t items = FactorTable::bytes({shape.items, shape.rank, shape.biases});
-  const std::uint64_t warm = config.model.warm_start.empty() ? 0 : 2 * items;
+  const std::uint64_t warm = predict_warm_start_bytes(config, shape, 1);
   // `model.recency` needs a copy of the unadjusted factors, and the timestamp of each interaction in seconds.
   const std::uint64_t recency = config.model.recency > 0.0 ? users + items + shape.entries * sizeof(double) : 0;
   const std::uint64_t own_counts = config.model.repeats ? 2 * shape.entries * sizeof(float) : 0;
@@ -73,6 +73,14 @@ std::uint64_t predict_comparison_bytes(const Config& config, const MemoryShape& 
   return std::min(sizes.group_bytes, shape.users * sizes.user_bytes) + shape.users * sizeof(RowIndex) +
          std::min(kBatchBytes, FactorTable::bytes(users)) + std::min(kBatchBytes, shape.users * kIdBytes) +
          3 * FactorTable::bytes({manifest.items, users.rank, true});
+}
+
+std::uint64_t predict_warm_start_bytes(const Config& config, const MemoryShape& shape, std::size_t workers) {
+  if (config.model.warm_start.empty()) return 0;
+  // The model has up to three numbers for each item, and each own row is paired with its row in the model.
+  const RowIndex rows = std::max(shape.users, shape.items);
+  return std::min(kBatchBytes, FactorTable::bytes({rows, shape.rank, shape.biases})) + 3 * sizeof(float) * shape.items +
+         2 * sizeof(RowIndex) * rows / workers;
 }
 
 std::uint64_t memory_to_request(const std::filesystem::path& prepared, std::uint64_t need_bytes) {

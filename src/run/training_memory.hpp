@@ -29,6 +29,10 @@ struct PreviousModelSizes {
 /// Returns the bytes needed to evaluate the previous model, or 0 if no condition needs it or there is no such model.
 [[nodiscard]] std::uint64_t predict_comparison_bytes(const Config& config, const MemoryShape& shape);
 
+/// Returns the bytes that each of so many workers needs to read its rows from `model.warm_start`, or 0 without one.
+[[nodiscard]] std::uint64_t predict_warm_start_bytes(const Config& config, const MemoryShape& shape,
+                                                     std::size_t workers);
+
 /// Returns the memory requirement to report when a run that streams the directory `prepared` cannot get `need_bytes`.
 /// If raising the limit by that much would make the run load the data instead of streaming it, the size of the data is
 /// added.

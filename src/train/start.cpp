@@ -124,7 +124,7 @@ FactorTable start_values(const TrainOptions& options, Side side, const RowLength
   const TableShape shape{lengths.rows, options.rank, options.objective.biases};
   const WarmStart warm = warm_start.value_or(WarmStart{});
   const FactorTable* const given = side == Side::kUsers ? warm.users : warm.items;
-  const bool is_read = side == Side::kUsers && warm.read_users;
+  const bool is_read = warm.read != nullptr;
   FactorTable table = only ? FactorTable::partial(shape) : FactorTable(shape);
   for (const RowRange rows : only.value_or(std::vector<RowRange>{})) table.hold(rows);
   const std::unique_ptr<RowSolver> solver = make_row_solver(options);
@@ -135,7 +135,7 @@ FactorTable start_values(const TrainOptions& options, Side side, const RowLength
     require_warm_shape(*given, shape);
   } else if (!is_positive) {
     initialize(table, side, options.seed, options.init_stddev, pool);
-    if (is_read) warm.read_users(table);
+    if (is_read) warm.read(side, table);
   }
   for (const RowRange rows : table.held()) {
     pool.parallel_for(rows.size(), 8192, [&](std::size_t begin, std::size_t end, unsigned) {

@@ -117,8 +117,8 @@ struct TrainObserver {
 struct WarmStart {
   const FactorTable* users = nullptr;  ///< in the rows of the data set (mapped by the caller)
   const FactorTable* items = nullptr;
-  /// Instead of `users`: overwrites those of the rows that a table holds which the earlier model knows.
-  std::function<void(FactorTable& users)> read_users{};
+  /// Takes the place of both tables. It overwrites those of the rows that a table holds which the earlier model knows.
+  std::function<void(Side side, FactorTable& table)> read{};
 };
 
 /// Trains from initial values or a warm start. A stop request ends training at the next step; the result is then the

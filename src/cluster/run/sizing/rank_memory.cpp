@@ -118,8 +118,7 @@ class WorkerSizes {
     constexpr std::uint64_t kConnectionsAndThreads = std::uint64_t{20} << 20U;
     const bool has_snapshots = !job_->config.output.snapshots.empty();
     const std::uint64_t snapshot = has_snapshots ? (keeps_best_ ? 2 : 1) * per_worker(users_ + items_) : 0;
-    const std::uint64_t all_items = layout_->home == Side::kItems ? users_ : items_;
-    const std::uint64_t warm = job_->config.model.warm_start.empty() ? 0 : 2 * all_items + per_worker(offsets_);
+    const std::uint64_t warm = predict_warm_start_bytes(job_->config, job_->shape, std::max(workers_, 1U));
     const std::uint64_t training =
         interaction_bytes() + recovery_bytes() + (layout_->only_concludes ? asynchronous_bytes() : synchronous_bytes());
     return kConnectionsAndThreads + backend_working_bytes() + snapshot + warm + std::max(training, finishing_bytes());
