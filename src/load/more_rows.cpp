@@ -15,6 +15,7 @@
 #include "data/input_lines.hpp"
 #include "load/user_items.hpp"
 #include "table/text/ids.hpp"
+#include "train/spread_rows.hpp"
 
 namespace concerto {
 
@@ -33,8 +34,9 @@ void require_integer_ids(IdType type, const IdMap& before, const IdMap& after, c
 }
 
 FactorTable with_more_rows(const FactorTable& table, RowIndex rows) {
-  FactorTable longer({rows, table.rank(), table.shape().biases});
-  longer.copy_rows(table, {0, table.rows()}, 0);
+  FactorTable longer = blank_like(table, rows);
+  for (const RowRange held : table.held()) longer.copy_rows(table, held, held.begin);
+  if (table.holds({table.rows() - 1, table.rows()})) longer.hold({table.rows(), rows});
   return longer;
 }
 

@@ -13,7 +13,8 @@ namespace concerto {
 void require_integer_ids(IdType type, const IdMap& before, const IdMap& after, const char* noun,
                          const std::string& where);
 
-/// Returns a copy of `table` that is extended to `rows` rows. The new rows are zero.
+/// Returns a copy of `table` that is extended to `rows` rows. The new rows are zero. A partial table holds
+/// them if it holds the last row.
 [[nodiscard]] FactorTable with_more_rows(const FactorTable& table, RowIndex rows);
 
 /// New factors for some rows of a matrix.

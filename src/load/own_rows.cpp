@@ -1,26 +1,16 @@
 // Reads a worker's own rows of a model in batches.
 #include "load/own_rows.hpp"
 
-#include <algorithm>
-#include <iterator>
 #include <utility>
 
-#include "data/partition.hpp"
-#include "model/adjustments.hpp"
+#include "train/spread_rows.hpp"
 
 namespace concerto {
-
-std::vector<RowRange> own_user_batches(const Model& model, const data::OwnUsers& own) {
-  std::vector<RowRange> batches;
-  for (const RowRange batch : user_batches(model))
-    std::ranges::copy(rows_within(own.numbers.ranges(), batch), std::back_inserter(batches));
-  return batches;
-}
 
 std::vector<RowRange> local_batches(const Model& model, const data::OwnUsers& own) {
   std::vector<RowRange> batches;
   const RowIndex most = model.users.rows() > 0 ? user_batches(model).front().size() : 0;
-  for (const RowRange rows : own_user_batches(model, own)) {
+  for (const RowRange rows : batches_within(own.numbers.ranges(), model.users.shape())) {
     const RowRange local = own.numbers.local(rows);
     if (batches.empty() || local.end - batches.back().begin > most) batches.push_back(local);
     batches.back().end = local.end;
@@ -37,17 +27,17 @@ FactorTable local_user_rows(const Model& model, const data::OwnUsers& own, RowRa
   return table;
 }
 
-void cache_own_users(Model& model, const data::OwnUsers& own) {
-  if (!model.read_users) return;
-  FactorTable held = FactorTable::partial(model.users.shape());
-  for (const RowRange batch : own_user_batches(model, own))
-    held.copy_rows(model.read_users(batch), {0, batch.size()}, batch.begin);
-  model.read_users = make_row_reader(std::move(held));
+data::OwnUsers own_items(const Model& model, const data::Team& team) {
+  const FactorTable& items = model.items;
+  return items.is_partial() ? data::OwnUsers::from_rows(team, items.held(), items.rows()) : data::OwnUsers();
 }
 
-void all_reduce_rows(FactorTable& table, const data::Team& team) {
-  team.reduce(std::span(table.data(), table.rows() * table.stride()));
-  team.reduce(table.biases());
+void load_items(Model& model, const std::optional<std::vector<RowRange>>& own) {
+  const RowReader read = std::exchange(model.read_items, {});
+  if (!read) return;
+  const TableShape shape = model.items.shape();
+  model.items = with_read_rows(own ? FactorTable::partial(shape) : FactorTable(shape),
+                               own.value_or(std::vector{RowRange{0, shape.rows}}), read);
 }
 
 }  // namespace concerto

@@ -1,6 +1,10 @@
 // Reads the rows of a model that belong to one worker of a team.
+//
+// If a job partitions the items, `Model::items` is a partial table that holds exactly the worker's own items. Each
+// worker then changes only these, and sums over items are added up over the team.
 #pragma once
 
+#include <optional>
 #include <vector>
 
 #include "concerto/model/model.hpp"
@@ -9,20 +13,16 @@
 
 namespace concerto {
 
-/// Divides the worker's users into ranges for `user_rows`. The factors of each range take at most 8 MiB, or one chunk
+/// Divides the worker's users, in its local row numbering, into batches whose factors take at most 8 MiB, or one chunk
 /// of rows if that is larger.
-[[nodiscard]] std::vector<RowRange> own_user_batches(const Model& model, const data::OwnUsers& own);
-
-/// Returns batches with the size limit of `own_user_batches`, but in the worker's local row numbering. One batch may
-/// combine several of those ranges, because the local numbering skips other workers' rows.
 [[nodiscard]] std::vector<RowRange> local_batches(const Model& model, const data::OwnUsers& own);
 /// Returns the factors of the users in `local`, a batch from `local_batches`.
 [[nodiscard]] FactorTable local_user_rows(const Model& model, const data::OwnUsers& own, RowRange local);
 
-/// Caches the worker's users in memory if the model reads or computes them on demand.
-void cache_own_users(Model& model, const data::OwnUsers& own);
+/// Returns the items that the model holds, with the team that shares them. If it holds all, that is a team of one.
+[[nodiscard]] data::OwnUsers own_items(const Model& model, const data::Team& team);
 
-/// Gives every worker the complete `table` by summing it over the team. Each row must be zero on all workers but one.
-void all_reduce_rows(FactorTable& table, const data::Team& team);
+/// If the model reads its items on demand, makes them a partial table of the rows `own`, or else a whole one.
+void load_items(Model& model, const std::optional<std::vector<RowRange>>& own = {});
 
 }  // namespace concerto

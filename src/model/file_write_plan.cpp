@@ -18,11 +18,13 @@ class FileWritePlanner {
   FileWritePlanner(data::Team team, std::uint64_t task_bytes) : team_(std::move(team)), task_bytes_(task_bytes) {}
 
   /// Adds the file for the factors or the biases of a factor matrix. With `has_chunks`, each chunk of rows gets its own
-  /// checksum.
+  /// checksum. The first worker's `head` precedes the rows.
   void add_table(std::string_view name, const TableShape& shape, std::span<const RowRange> rows, const RowReader& read,
-                 bool of_biases, bool has_chunks) {
+                 bool of_biases, bool has_chunks, const std::vector<std::byte>& head = {}) {
     const std::uint64_t row_bytes = (of_biases ? 1 : shape.rank) * sizeof(float);
-    FileWritePlan& file = add(name, shape.rows * row_bytes);
+    const std::uint64_t first = head.empty() ? 0 : team_.gather(head.size()).front();
+    FileWritePlan& file = add(name, first + shape.rows * row_bytes);
+    if (team_.index() == 0) file.tasks.emplace_back([head](const FileWritePlan::Write& write) { write(0, head); });
     if (has_chunks) file.record.piece_bytes = chunk_rows(shape.rows) * row_bytes;
     for (const RowRange bounds : cut_batches(shape.rows, shape.rank * sizeof(float), task_bytes_)) {
       for (const RowRange batch : rows_within(rows, bounds)) {
@@ -31,7 +33,7 @@ class FileWritePlanner {
           for (RowIndex row = 0; row < table.rows(); ++row) {
             const std::span<const float> values = of_biases ? table.biases().subspan(row, 1) : table.row(row);
             require_finite(values, of_biases ? "the biases" : "the factors", name);
-            write((batch.begin + row) * row_bytes, std::as_bytes(values));
+            write(first + (batch.begin + row) * row_bytes, std::as_bytes(values));
           }
         });
       }
@@ -88,6 +90,14 @@ class FileWritePlanner {
   std::uint64_t task_bytes_;
 };
 
+RowReader reader_of_table(const FactorTable& table) {
+  return [&table](RowRange rows) {
+    FactorTable some = FactorTable::for_overwrite({rows.size(), table.rank(), table.shape().biases});
+    some.copy_rows(table, rows, 0);
+    return some;
+  };
+}
+
 void add_seen_files(const Model& model, const data::OwnUsers& own, FileWritePlanner& lister) {
   const RowIndex users = model.users.rows();
   std::vector<RowRange> rows = own.rows(users);
@@ -117,17 +127,17 @@ std::vector<FileWritePlan> plan_file_writes(const Model& model, bool keeps_seen,
   const std::vector<RowRange> users = own.rows(model.users.rows());
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const FactorTable& table = side == Side::kUsers ? model.users : model.items;
-    const RowReader read = model.reader_of(side) ? model.reader_of(side) : [&table](RowRange rows) {
-      FactorTable some = FactorTable::for_overwrite({rows.size(), table.rank(), table.shape().biases});
-      some.copy_rows(table, rows, 0);
-      return some;
-    };
+    const RowReader read = model.reader_of(side) ? model.reader_of(side) : reader_of_table(table);
     const std::span<const RowRange> rows = side == Side::kUsers ? users : items;
     lister.add_table(names_of(side).factors, table.shape(), rows, read, false, true);
     if (table.shape().biases) lister.add_table(names_of(side).biases, table.shape(), rows, read, true, true);
   }
   if (const RowReader& read = adjustments_of(model).trained_users)
     lister.add_table(kTrainedUsers, model.users.shape(), users, read, false, false);
+  if (const std::shared_ptr<const FactorTable>& trained = adjustments_of(model).trained_items) {
+    lister.add_table(kAdjustments, trained->shape(), items, reader_of_table(*trained), false, false,
+                     encode_adjustments(*model.adjustments));
+  }
   if (model.seen && keeps_seen) add_seen_files(model, own, lister);
   return std::move(lister.files);
 }

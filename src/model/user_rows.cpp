@@ -19,14 +19,6 @@ std::vector<RowRange> user_batches(const Model& model) {
   return cut_batches(model.users.rows(), FactorTable::bytes({1, model.users.rank(), model.users.shape().biases}));
 }
 
-void load_items(Model& model) {
-  const RowReader read = std::exchange(model.read_items, {});
-  if (!read) return;
-  model.items = FactorTable(model.items.shape());
-  for (const RowRange rows : cut_batches(model.items.rows(), model.items.stride() * sizeof(float)))
-    model.items.copy_rows(read(rows), {0, rows.size()}, rows.begin);
-}
-
 FactorTable gather_users(const Model& model, std::span<const RowIndex> rows) {
   const auto count = static_cast<RowIndex>(rows.size());
   FactorTable table = FactorTable::for_overwrite({count, model.users.rank(), model.users.shape().biases});

@@ -81,7 +81,7 @@ void restore_cold_id_spellings(Model& model, Side side, const std::vector<std::s
     ids = data::with_spellings(ids, spellings);
 }
 
-void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::string& source) {
+void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::string& source, const LocalRows& own) {
   if (rows.ids.empty()) return;
   const bool of_users = side == Side::kUsers;
   const IdMap users_before = model.user_ids;
@@ -94,10 +94,14 @@ void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::
   SideFeatures& features = model.features[static_cast<std::size_t>(side)];
   store_features(features, ids.size(), places, rows.features.view());
   const TableShape shape = (of_users ? model.users : model.items).shape();
-  ChangedRows cold{places, FactorTable({rows.features.rows, shape.rank, shape.biases})};
-  for (RowIndex k = 0; k < cold.factors.rows(); ++k) {
-    apply_feature_map(*features.map, rows.features.view(), k, cold.factors, k);
-    calibrate_cold_factors(*features.map, model.objective, cold.factors.row(k));
+  const auto is_own = [&own](RowIndex row) { return own.local(row) != kNoRow; };
+  const auto count = static_cast<RowIndex>(std::ranges::count_if(places, is_own));
+  ChangedRows cold{{}, FactorTable({count, shape.rank, shape.biases})};
+  for (RowIndex k = 0, place = 0; k < places.size(); ++k) {
+    if (!is_own(places[k])) continue;
+    cold.rows.push_back(places[k]);
+    apply_feature_map(*features.map, rows.features.view(), k, cold.factors, place);
+    calibrate_cold_factors(*features.map, model.objective, cold.factors.row(place++));
   }
   if (model.adjustments) add_to_trained_rows(mutable_adjustments(model), side, {before.size(), ids.size()}, cold);
   if (of_users) {

@@ -12,6 +12,7 @@
 #include "concerto/model/model.hpp"
 
 #include "compute/backend.hpp"
+#include "data/local_rows.hpp"
 #include "model/feature_map.hpp"
 #include "train/solvers/row_solver.hpp"
 
@@ -22,8 +23,10 @@ namespace concerto {
 inline constexpr EntryIndex kInteractionsOfWarmItem = 5;
 
 /// Adds the ids in `rows` as cold rows, with factors computed from their features. Also extends `Model::read_users` and
-/// the seen items. Throws Error{kBadInput} naming `source` if the model's ids are integers and a new id is not.
-void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::string& source);
+/// the seen items. Throws Error{kBadInput} naming `source` if the model's ids are integers and a new id is not. Only
+/// the rows in `own` get their factors.
+void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::string& source,
+                   const LocalRows& own = {});
 
 /// Restores the original spellings of string ids that were added as numbers. Rankings break ties by the order of the
 /// ids, which this changes, so training calls it after evaluating the model.

@@ -18,6 +18,7 @@
 #include "recommend/cold_rows.hpp"
 #include "train/features/row_priors.hpp"
 #include "train/solvers/support.hpp"
+#include "train/spread_rows.hpp"
 
 namespace concerto {
 namespace {
@@ -43,10 +44,10 @@ SideFeatures fit_side_features(const Model& model, Side side, const LoadedFeatur
   const FactorTable& table = side == Side::kUsers ? model.users : model.items;
   Ridge ridge(loaded.trained, regression_weights(train, side, *loaded.trained, options), table.shape(),
               options.feature_regularization, pool.size());
-  if (side == Side::kUsers && model.read_users) {
+  if (table.is_partial()) {
     std::vector<float> sums(ridge.right_side_floats());
-    for (const RowRange rows : own_user_batches(model, own))
-      ridge.add_right_side(model.read_users(rows), 0, rows, sums);
+    for (const RowRange rows : batches_within(own.numbers.ranges(), table.shape()))
+      ridge.add_right_side(side == Side::kUsers ? model.read_users(rows) : copy_held_rows(table, rows), 0, rows, sums);
     own.team.reduce(std::span(sums));
     ridge.fit(sums, kFinalRidgeSteps);
   } else {
@@ -107,8 +108,13 @@ void add_features(Model& model, const TrainingFeatures& features, const Dataset&
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const std::optional<LoadedFeatures>& loaded = features.for_side(side);
     if (!loaded) continue;
-    model.features[static_cast<std::size_t>(side)] = fit_side_features(model, side, *loaded, train, options, pool, own);
-    add_cold_rows(model, side, loaded->cold, loaded->source);
+    // If every worker has the whole matrix, each fits the same map, whatever their number.
+    const data::OwnUsers rows = side == Side::kItems ? own_items(model, own.team)
+                                : model.read_users   ? own
+                                                     : data::OwnUsers();
+    model.features[static_cast<std::size_t>(side)] =
+        fit_side_features(model, side, *loaded, train, options, pool, rows);
+    add_cold_rows(model, side, loaded->cold, loaded->source, rows.numbers);
   }
 }
 

@@ -13,7 +13,6 @@
 #include "data/times/time_batches.hpp"
 #include "data/times/timeline.hpp"
 #include "load/more_rows.hpp"
-#include "load/own_rows.hpp"
 #include "load/user_items.hpp"
 #include "recommend/adjust/adjust.hpp"
 #include "recommend/cold_rows.hpp"
@@ -154,7 +153,7 @@ void evaluate_finished_model(Run& run, const CompressedRows& seen, const data::O
     if (test->values.empty()) test.reset();
     run.model.metrics = rounded_metrics(test);
   }
-  if (own.team.any(result.was_stopped || run.model.read_items != nullptr)) return;
+  if (result.was_stopped) return;
   if (auto part = evaluate_visits(run.model, run.data->test_visits, run.options.metrics, run.engine, own.team))
     run.outcome.parts.push_back(*std::move(part));
 }
@@ -225,9 +224,6 @@ void finish_model(Run& run, bool keeps_seen, bool evaluates, const data::OwnUser
     add_features(model, data.features, data.train, train_options(config), run.engine.pool(), own);
     trained.by_user = with_more_rows(trained.by_user, own.numbers.count(model.users.rows()), model.items.rows());
     adjust_model(model, config, trained, run.engine, evaluates ? run.first_log() : Log());
-    // Cache the users only in a team of several workers. A single worker that saves a failed job lacks the memory for
-    // all users, and reads them only once.
-    if (config.model.recency > 0.0 && own.team.size() > 1) cache_own_users(model, own);
     trained.seconds = nullptr;
     trained.earlier = nullptr;
     if (!data.counts.filtered_items.empty()) mutable_adjustments(model).filtered_items = data.counts.filtered_items;

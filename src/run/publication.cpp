@@ -189,23 +189,30 @@ std::string rejection_reason(const JudgedCondition& judged, const Condition& con
                      number(*judged.limit), condition.is_of_size() ? "" : caveats);
 }
 
-void warn_of_model_problems(const Model& model, const TrainingOutcome& outcome, const Log& log) {
+bool has_vanished(const FactorTable& items, double vanishing) {
+  for (const RowRange held : items.held()) {
+    const std::span values(items.data() + held.begin * items.stride(), held.size() * items.stride());
+    if (std::ranges::any_of(values, [vanishing](float value) { return std::fabs(value) > vanishing; })) return false;
+  }
+  return true;
+}
+
+/// All members of `team` call this together.
+void warn_of_model_problems(const Model& model, const TrainingOutcome& outcome, const data::Team& team,
+                            const Log& log) {
   if (const std::optional<MetricValues>& test = outcome.result.final_test) {
     warn_of_unranked_users(*test, log);
     if (!outcome.result.was_stopped) warn_of_recent_popularity(model, *test, outcome.baselines.recent_popularity, log);
   }
-  const Collapse collapse = make_row_solver(train_options_of(model))->detect_collapse(model.items);
+  const Collapse collapse = make_row_solver(train_options_of(model))->detect_collapse(model.items, team);
   if (collapse.degree != Collapse::Degree::kNone) log.warn("training has begun to collapse: " + collapse.advice);
   constexpr RowIndex kMoreThanAnExample = 20;
   const Objective& objective = model.objective;
-  if (!objective.is_implicit() || objective.regularization == 0.0 || model.user_ids.used() < kMoreThanAnExample) return;
+  if (!objective.is_implicit() || objective.regularization == 0.0) return;
   // Factors below this magnitude count as zero, because training converges before collapsing factors reach exactly
   // zero. A large weight of the unobserved pairs makes sound factors small too.
   const double vanishing = 3e-3 / std::max(1.0, objective.unobserved_weight);
-  const FactorTable& held = model.read_items ? model.users : model.items;  // User and item factors vanish together.
-  for (RowIndex row = 0; row < held.rows(); ++row) {
-    if (std::ranges::any_of(held.row(row), [&](float value) { return std::fabs(value) > vanishing; })) return;
-  }
+  if (team.any(!has_vanished(model.items, vanishing)) || model.user_ids.used() < kMoreThanAnExample) return;
   log.warn(fmt::format("all item factors are nearly zero, so the scores mean little; lower model.regularization ({:g})",
                        objective.regularization));
 }
@@ -244,6 +251,7 @@ Publication judge_model_in_team(const TrainingSetup& setup, const Model& model, 
     team.run_together([&] { comparison = compare_with_previous(output.model, model, run, noting); });
     return comparison;
   };
+  warn_of_model_problems(model, outcome, team, log);
   if (!is_first) {
     while (team.any(false)) {  // Each round, the first worker signals whether it needs a comparison.
       try {
@@ -253,7 +261,6 @@ Publication judge_model_in_team(const TrainingSetup& setup, const Model& model, 
     }
     return {};
   }
-  warn_of_model_problems(model, outcome, log);
   const auto ask_to_compare = [&](const Log& noting) {
     (void)team.any(true);
     return compare(noting);
@@ -340,7 +347,7 @@ Publication decide_publication(const OutputConfig& output, const TrainingOutcome
 }
 
 void warn_of_problems(const Model& model, const TrainingOutcome& outcome, const TrainOptions& options, const Log& log) {
-  warn_of_model_problems(model, outcome, log);
+  warn_of_model_problems(model, outcome, {}, log);
   for (const std::string& doubt : find_training_problems(PublicationInputs(outcome), options)) log.warn(doubt);
 }
 

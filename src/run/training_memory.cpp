@@ -13,6 +13,7 @@
 #include "machine/memory.hpp"
 #include "model/manifest.hpp"
 #include "train/features/row_priors.hpp"
+#include "train/spread_rows.hpp"
 
 namespace concerto {
 namespace {
@@ -57,22 +58,31 @@ PreviousModelSizes::PreviousModelSizes(const TableShape& previous, RowIndex user
       // Evaluating a group of users may read the whole previous model, so limit the number of groups to about 32.
       group_bytes(std::max(kBatchBytes, workers * users * user_bytes / 32)) {}
 
-std::uint64_t predict_comparison_bytes(const Config& config, const MemoryShape& shape) {
+/// One process has the items, and the backend's copy. A worker receives its share, and later batches of all items.
+std::uint64_t ComparisonBytes::of_worker(std::size_t workers) const {
+  const std::uint64_t all = FactorTable::bytes(items);
+  if (workers == 1 || all == 0) return beside_items + 2 * all;
+  const TableShape batch{std::min(items.rows, rows_of_fetch(items, workers)), items.rank, items.biases};
+  return beside_items + 3 * (all / workers + FactorTable::bytes(batch));
+}
+
+ComparisonBytes predict_comparison_bytes(const Config& config, const MemoryShape& shape) {
   const OutputConfig& output = config.output;
-  if (std::ranges::none_of(output.publish_if, needs_previous_metrics) || !is_model(output.model)) return 0;
+  if (std::ranges::none_of(output.publish_if, needs_previous_metrics) || !is_model(output.model)) return {};
   model::Manifest manifest;
   try {
     manifest = load_manifest(output.model);
   } catch (const Error&) {
-    return 0;  // The error is reported later, when the models are compared.
+    return {};  // The error is reported later, when the models are compared.
   }
 
   const TableShape users{manifest.users, manifest.rank, true};
   const PreviousModelSizes sizes(users, shape.users, shape.entries);
   constexpr std::uint64_t kIdBytes = 64;  // The bytes for one id in both models.
-  return std::min(sizes.group_bytes, shape.users * sizes.user_bytes) + shape.users * sizeof(RowIndex) +
-         std::min(kBatchBytes, FactorTable::bytes(users)) + std::min(kBatchBytes, shape.users * kIdBytes) +
-         3 * FactorTable::bytes({manifest.items, users.rank, true});
+  return {std::min(sizes.group_bytes, shape.users * sizes.user_bytes) + shape.users * sizeof(RowIndex) +
+              std::min(kBatchBytes, FactorTable::bytes(users)) + std::min(kBatchBytes, shape.users * kIdBytes) +
+              manifest.items * kIdBytes,
+          {manifest.items, users.rank, true}};
 }
 
 std::uint64_t predict_warm_start_bytes(const Config& config, const MemoryShape& shape, std::size_t workers) {
@@ -90,7 +100,8 @@ std::uint64_t memory_to_request(const std::filesystem::path& prepared, std::uint
 
 std::uint64_t predict_host_bytes(const Config& config, const MemoryShape& shape, std::string_view backend,
                                  std::uint64_t feature_bytes) {
-  return base_training_bytes(config, shape, backend) + predict_comparison_bytes(config, shape) + feature_bytes;
+  return base_training_bytes(config, shape, backend) + predict_comparison_bytes(config, shape).of_worker(1) +
+         feature_bytes;
 }
 
 void require_training_memory(const Config& config, const TrainOptions& options, const Dataset& train,
@@ -106,7 +117,7 @@ void require_training_memory(const Config& config, const TrainOptions& options, 
   const std::uint64_t left = memory_left(budget);
   const std::uint64_t need = predict_host_bytes(config, shape, engine.backend().name(), feature_bytes);
   if (need <= left) return;
-  const std::uint64_t comparison = predict_comparison_bytes(config, shape);
+  const std::uint64_t comparison = predict_comparison_bytes(config, shape).of_worker(1);
   const auto need_of = [&](const MemoryShape& one) {
     return base_training_bytes(config, one, engine.backend().name()) + comparison +
            feature_bytes * one.rank / shape.rank;

@@ -26,8 +26,16 @@ struct PreviousModelSizes {
   std::uint64_t group_bytes;  ///< The bytes for one group of users.
 };
 
-/// Returns the bytes needed to evaluate the previous model, or 0 if no condition needs it or there is no such model.
-[[nodiscard]] std::uint64_t predict_comparison_bytes(const Config& config, const MemoryShape& shape);
+struct ComparisonBytes {
+  std::uint64_t beside_items = 0;
+  TableShape items{};  ///< Those of the previous model, which are divided among the workers.
+
+  [[nodiscard]] std::uint64_t of_worker(std::size_t workers) const;
+};
+
+/// Returns the bytes needed to evaluate the previous model. They are 0 if no condition needs it or there is no such
+/// model.
+[[nodiscard]] ComparisonBytes predict_comparison_bytes(const Config& config, const MemoryShape& shape);
 
 /// Returns the bytes that each of so many workers needs to read its rows from `model.warm_start`, or 0 without one.
 [[nodiscard]] std::uint64_t predict_warm_start_bytes(const Config& config, const MemoryShape& shape,

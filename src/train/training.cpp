@@ -397,16 +397,16 @@ void Training::evaluate_result() {
   measures_.measure(*strategy_, result_measure_plan(), false);
 }
 
-void Training::require_no_collapse() const {
-  const Collapse collapse = run_.solver()->detect_collapse(run_.items.store.factors());
+void Training::require_no_collapse(const data::Team& team) const {
+  const Collapse collapse = run_.solver()->detect_collapse(run_.items.store.factors(), team);
   if (collapse.degree != Collapse::Degree::kComplete) return;
   const std::string message = fmt::format("training diverged into a collapse: {}", collapse.advice);
   throw Error(ErrorCode::kBadInput, message, fmt::format("epoch {}", kept_.epoch)).because(ErrorReason::kDiverged);
 }
 
-void Training::apply_result_metrics() {
+void Training::apply_result_metrics(const data::Team& team) {
   if (!measures_.is_finite()) throw diverged_error(run_.options, values_, kept_.epoch);
-  require_no_collapse();
+  require_no_collapse(team);
   if (auto test = measures_.test()) kept_.test = std::move(test);
   if (auto validation = measures_.validation()) kept_.validation = std::move(validation);
 }

@@ -89,7 +89,7 @@ class Training {
   /// Computes the metrics that are still missing for the epoch that becomes the result. The caller must then exchange
   /// `sums` and call `apply_result_metrics`.
   void evaluate_result();
-  void apply_result_metrics();
+  void apply_result_metrics(const data::Team& team = {});
   /// Returns the result. May be called only once.
   [[nodiscard]] TrainResult finish();
 
@@ -210,7 +210,7 @@ class Training {
   /// Solves the home rows of `owner` once more, without momentum.
   void solve_final_users(Rank owner);
 
-  void require_no_collapse() const;
+  void require_no_collapse(const data::Team& team = {}) const;
 
   // Defined in adopted_course.cpp.
   /// Takes over the asynchronous run's history from `adopted_`. Returns true if `conclude_epoch` must still process

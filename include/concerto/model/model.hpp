@@ -191,8 +191,7 @@ struct Model : ModelMetadata {
   std::shared_ptr<Lineage> lineage{};
   /// How `users` and `items` were derived from the trained rows, for example by a trend. It may be null.
   std::shared_ptr<const Adjustments> adjustments{};
-  /// As `read_users`, on the workers of a job that partitions the items. Such a model can only be saved; see
-  /// load_items.
+  /// As `read_users`, in a model that is only saved or only read from.
   RowReader read_items{};
   /// Who may read the files that this model came from. A new model directory is no more readable.
   Readership readership{};
@@ -211,8 +210,6 @@ struct Model : ModelMetadata {
 [[nodiscard]] FactorTable gather_users(const Model& model, std::span<const RowIndex> rows);
 /// Ranges for user_rows that cover all users and take a few megabytes each.
 [[nodiscard]] std::vector<RowRange> user_batches(const Model& model);
-/// Reads the items into `items` if they are behind Model::read_items.
-void load_items(Model& model);
 
 /// Error{kBadInput} where the model at `path`, or its current version, is encrypted, and not with `key`.
 void require_key_to_follow(const std::filesystem::path& path, const SharedKey& key);

@@ -633,7 +633,7 @@ class WorkerDriver final : public WorkerStart {
     std::filesystem::remove(survivor_lock_path(run_.config), ignored);  // The predecessor may still hold it.
   }
 
-  /// Takes the partitioned matrices out of the model, which then reads them on demand. Does that only once.
+  /// Takes the matrices out of the model, but only once.
   SpreadModel& spread_model() {
     if (spread_) return *spread_;
     TrainOptions options = run_.options;
@@ -654,12 +654,8 @@ class WorkerDriver final : public WorkerStart {
                         "factors and the interactions",
                         lost, plan_.users.blocks.size() + plan_.items.blocks.size()));
       }
-      if (unfinished_) {
-        run_.model = *unfinished_;
-      } else if (finishing_alters_rows(run_) || (run_.model.read_items && !run_.config.output.publish_if.empty())) {
-        unfinished_ = run_.model;
-      }
-      if (needs_all_items(run_.config, *run_.data)) gather_items(run_.model, plan_.items, team);
+      spread_model().restore(run_.model);
+      load_items(run_.model, owned_rows(plan_.items, steps.rank()));
     });
   }
 
@@ -793,8 +789,9 @@ class WorkerDriver final : public WorkerStart {
         "training cannot continue; this rank begins to write epoch {} and must finish within the launcher's --grace",
         epoch));
     if (!has_model_) salvage_model();
-    if (unfinished_) run_.model = *std::move(unfinished_);
+    spread_model().restore(run_.model);  // This frees what an attempt to conclude has added.
     spread_model().complete_alone(run_.budget(1));
+    spread_model().restore(run_.model);
     run_.outcome.result.kept_epoch = epoch;
     if (finishing_alters_rows(run_)) load_items(run_.model);
     try {
@@ -829,9 +826,6 @@ class WorkerDriver final : public WorkerStart {
   FileIdentity earlier_partial_;
   double busy_cores_ = 0.0;  ///< The mean number of cores that this process used during training.
   std::optional<SpreadModel> spread_;
-  /// A copy of the trained model, if finishing may change the factors or gather the items. After a worker is lost, the
-  /// conclusion starts from it again, because this worker may then own other users.
-  std::optional<Model> unfinished_;
   // The next four members belong to the latest attempt to conclude.
   Roster roster_;
   std::optional<RankSteps> steps_;

@@ -2,32 +2,45 @@
 #include "cluster/run/spread_model.hpp"
 
 #include <algorithm>
+#include <functional>
 #include <optional>
 #include <utility>
 #include <vector>
 
-#include "load/own_rows.hpp"
 #include "train/features/row_priors.hpp"
 #include "train/lost_rows.hpp"
 
 namespace concerto {
 
-/// Every worker of an SGD job has the other side whole, so its reader solves lost rows itself.
 SpreadModel::SpreadModel(Model& model, LostRowProblem problem, MirrorCopy mirrors)
-    : problem_(std::move(problem)), mirrors_(std::move(mirrors)) {
-  for (const Side side : {Side::kUsers, Side::kItems}) {
-    FactorTable& factors = side == Side::kUsers ? model.users : model.items;
-    if (!factors.is_partial()) continue;
-    table(side).held = std::exchange(factors, FactorTable::partial(factors.shape()));
-    (side == Side::kUsers ? model.read_users : model.read_items) = [tables = tables_, side](RowRange rows) {
-      const Table& mine = tables->at(static_cast<std::size_t>(side));
-      return mine.read ? mine.read(rows) : copy_held_rows(mine.held, rows);
-    };
-  }
+    : problem_(std::move(problem)),
+      mirrors_(std::move(mirrors)),
+      tables_{Table{std::move(model.users)}, Table{std::move(model.items)}} {
+  // Every worker of an SGD job has the other side whole, so it needs no other worker for lost rows.
+  if (table(problem_.home).held.is_partial() && !has_mirrors()) solve_missing_rows_on_demand();
+}
+
+void SpreadModel::solve_missing_rows_on_demand() {
   Table& home = table(problem_.home);
-  if (!home.held.is_partial() || has_mirrors()) return;
   home.read = make_completing_reader(problem_.backend, problem_.data, problem_.options, problem_.home, home.held,
-                                     problem_.home == Side::kUsers ? model.items : model.users);
+                                     table(other_side(problem_.home)).held);
+}
+
+void SpreadModel::restore(Model& model) {
+  model.adjustments = nullptr;
+  model.features = {};
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    Table& mine = table(side);
+    FactorTable& factors = side == Side::kUsers ? model.users : model.items;
+    RowReader& read = side == Side::kUsers ? model.read_users : model.read_items;
+    read = mine.read;
+    if (mine.held.is_partial()) {
+      factors = FactorTable::partial(mine.held.shape());
+      if (!read) read = std::bind_front(copy_held_rows, std::cref(mine.held));
+    } else {
+      factors = side == Side::kUsers ? mine.held.window({0, mine.held.rows()}) : mine.held;
+    }
+  }
 }
 
 std::size_t SpreadModel::locate(ShardPlan& plan, const data::Team& team) {
@@ -71,7 +84,7 @@ void SpreadModel::recompute(const ShardPlan& plan, const data::Team& team) {
   }
   const std::array<FactorTable, 2> made = recompute_lost_blocks(problem_, factors, team);
   for (std::size_t side = 0; side < made.size(); ++side) {
-    for (const RowRange rows : made.at(side).held()) tables_->at(side).held.copy_rows(made.at(side), rows, rows.begin);
+    for (const RowRange rows : made.at(side).held()) tables_.at(side).held.copy_rows(made.at(side), rows, rows.begin);
   }
 }
 
@@ -84,19 +97,7 @@ void SpreadModel::complete_alone(const MemoryBudget& budget) {
   if (const std::uint64_t room = memory_left(budget); need > room)
     throw memory_error(need, room, budget, "saving the model without the other workers", "set output.checkpoints");
   other.held = concerto::complete_alone(problem_, home.held, other.held, std::exchange(mirrors_, {}));
-  home.read =
-      make_completing_reader(problem_.backend, problem_.data, problem_.options, problem_.home, home.held, other.held);
-}
-
-void gather_items(Model& model, const TableShards& items, const data::Team& team) {
-  const RowReader read = std::exchange(model.read_items, {});
-  if (!read) return;
-  model.items = FactorTable(model.items.shape());
-  for (std::size_t b = 0; b < items.blocks.size(); ++b) {
-    const RowRange rows = items.blocks[b];
-    if (items.owners[b] == team.index()) model.items.copy_rows(read(rows), {0, rows.size()}, rows.begin);
-  }
-  all_reduce_rows(model.items, team);
+  solve_missing_rows_on_demand();
 }
 
 }  // namespace concerto

@@ -1,10 +1,9 @@
-// A worker's part of a trained model whose matrices may be partitioned. The model reads their rows on demand, and rows
-// that are lost with a worker after training are made again.
+// A worker's part of the trained factors, whose matrices may be partitioned. They stay as training left them, so that
+// the steps after training can begin again if a worker is lost. The rows that are lost with it are made again.
 #pragma once
 
 #include <array>
 #include <cstddef>
-#include <memory>
 
 #include "concerto/model/model.hpp"
 
@@ -15,8 +14,10 @@ namespace concerto {
 
 class SpreadModel {
  public:
-  /// Replaces each partial matrix of `model` by a reader. Copies of the model share these readers.
+  /// Takes both matrices out of `model`.
   SpreadModel(Model& model, LostRowProblem problem, MirrorCopy mirrors);
+  SpreadModel(const SpreadModel&) = delete;
+  SpreadModel& operator=(const SpreadModel&) = delete;
 
   /// Assigns each block of a partitioned matrix to a member that holds it, preferably its owner. Blocks that no member
   /// holds are made again by their owners, and their number is returned. All members call this together.
@@ -25,21 +26,23 @@ class SpreadModel {
   /// fit `budget`.
   void complete_alone(const MemoryBudget& budget);
 
+  /// Gives `model` the trained factors, and removes its adjustments and features. It reads a partitioned side on
+  /// demand. This object must outlive that use of the model, and whole users must not be changed in place.
+  void restore(Model& model);
+
  private:
   struct Table {
-    FactorTable held;  ///< Has no rows if the side is not partitioned.
+    FactorTable held;
     RowReader read{};  ///< If it is set, it returns all rows.
   };
-  [[nodiscard]] Table& table(Side side) const { return tables_->at(static_cast<std::size_t>(side)); }
-  [[nodiscard]] bool has_mirrors() const { return table(other_side(problem_.home)).held.is_partial(); }
+  [[nodiscard]] Table& table(Side side) { return tables_.at(static_cast<std::size_t>(side)); }
+  [[nodiscard]] bool has_mirrors() { return table(other_side(problem_.home)).held.is_partial(); }
   void recompute(const ShardPlan& plan, const data::Team& team);
+  void solve_missing_rows_on_demand();
 
   LostRowProblem problem_;
   MirrorCopy mirrors_;
-  std::shared_ptr<std::array<Table, 2>> tables_ = std::make_shared<std::array<Table, 2>>();
+  std::array<Table, 2> tables_;
 };
-
-/// Gives every worker all item factors, if the items are partitioned.
-void gather_items(Model& model, const TableShards& items, const data::Team& team);
 
 }  // namespace concerto

@@ -443,7 +443,7 @@ void ShardedTrainer::measure_result() {
   impl_->timed([&] { impl_->measure_result(); });
 }
 void ShardedTrainer::take_result() {
-  impl_->timed([&] { impl_->training_->apply_result_metrics(); });
+  impl_->timed([&] { impl_->training_->apply_result_metrics(impl_->link_.team); });
 }
 std::vector<TableRows> ShardedTrainer::own_rows() const {
   std::vector<TableRows> own = table_rows(Side::kItems, impl_->run_.items.own);

@@ -14,6 +14,7 @@
 #include "io/lock_file.hpp"
 #include "io/storage/storage.hpp"
 #include "model/metadata.hpp"
+#include "model/model_reader.hpp"
 #include "model/version_files.hpp"
 
 namespace concerto {
@@ -21,10 +22,13 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// Returns true if `batch`, which holds exactly `rows`, equals `table` in those of the rows that `table` holds.
-bool has_same_rows(const FactorTable& batch, RowRange rows, const FactorTable& table) {
-  for (const RowRange held : rows_within(table.held(), rows)) {
-    for (RowIndex row = held.begin; row < held.end; ++row) {
+/// Returns true if `read` returns the rows of `table`. A partial table is not compared, because its rows may have been
+/// lost and recomputed since.
+bool has_same_rows(const RowReader& read, const FactorTable& table) {
+  if (table.is_partial()) return true;
+  for (const RowRange rows : cut_batches(table.rows(), table.stride() * sizeof(float))) {
+    const FactorTable batch = read(rows);
+    for (RowIndex row = rows.begin; row < rows.end; ++row) {
       const RowIndex place = row - rows.begin;
       if (batch.bias(place) != table.bias(row) || !std::ranges::equal(batch.row(place), table.row(row))) return false;
     }
@@ -32,17 +36,14 @@ bool has_same_rows(const FactorTable& batch, RowRange rows, const FactorTable& t
   return true;
 }
 
-/// Returns true if the model stored at `place` equals `model`. User factors that are read on demand are not compared,
-/// because they may have been lost and recomputed since.
+/// Returns true if the model stored at `place` equals `model`.
 bool is_stored_at(const Model& model, const fs::path& place) {
   try {
-    const Model there = load_model_lazily(place, SeenPart::kNone);
-    const auto is_same = [&](RowRange rows) { return has_same_rows(user_rows(there, rows), rows, model.users); };
+    const Model there = load_model_without_factors(place, SeenPart::kNone);
     // The text is compared, because invalid UTF-8 in a path has been replaced in the stored model.
     return json_line(provenance_json(there.trained)) == json_line(provenance_json(model.trained)) &&
            there.users.shape() == model.users.shape() && there.items.shape() == model.items.shape() &&
-           has_same_rows(there.items, {0, there.items.rows()}, model.items) &&
-           (model.read_users || std::ranges::all_of(user_batches(there), is_same));
+           has_same_rows(there.read_items, model.items) && has_same_rows(there.read_users, model.users);
   } catch (const Error&) {
     return false;
   }

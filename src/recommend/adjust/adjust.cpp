@@ -10,6 +10,8 @@
 #include "load/provenance.hpp"
 #include "recommend/adjust/cold_share.hpp"
 #include "recommend/cold_rows.hpp"
+#include "recommend/team_fold_in.hpp"
+#include "train/spread_rows.hpp"
 
 namespace concerto {
 namespace {
@@ -22,16 +24,24 @@ class RecencyFoldIn {
       : data_(std::move(data)),
         wanted_(wanted),
         exponent_(adjustments_of(model).recency),
-        backend_(std::move(backend)) {
+        backend_(std::move(backend)),
+        sampler_(make_cpu_backend(pool)) {
     model_.objective = model.objective;
     model_.config = model.config;
+    model_.trained.version = model.trained.version;
     model_.items = trained_items(model);
     model_.item_ids = model.item_ids;
     model_.features = model.features;
-    FixedItems items = fixed_items(model_);
-    items.loaded = &loaded_;
-    // Sample the softmax negatives on the CPU, so that they match those of every later fold-in.
-    solve_ = make_row_solver(fold_in_options_of(model))->fold_in(*make_cpu_backend(pool), items);
+  }
+
+  /// Recomputes all wanted users of this worker in `table`. All workers call this together.
+  void compute_own(FactorTable& table) {
+    fold_in_together(model_, data_.by_user.rows, data_.own.team, *sampler_, [&](RowRange local, const FoldIn& solve) {
+      solve_ = solve;
+      for (const RowRange rows : batches_within(data_.own.to_global_rows(local), table.shape()))
+        compute(rows, table, 0);
+      solve_ = nullptr;
+    });
   }
 
   /// Recomputes the wanted users among `rows`, and writes them to `table`, whose row 0 is the user `first`.
@@ -48,6 +58,11 @@ class RecencyFoldIn {
 
   /// Returns the factors of `users`, each of which must have interactions.
   [[nodiscard]] FactorTable solve_users(std::span<const RowIndex> users) {
+    if (!solve_) {
+      FixedItems items = fixed_items(model_);
+      items.loaded = &loaded_;
+      solve_ = make_row_solver(fold_in_options_of(model_))->fold_in(*sampler_, items);
+    }
     const CompressedRows& all = data_.by_user.rows;
     std::vector<double> seconds;
     std::vector<RowIndex> rows;
@@ -68,27 +83,41 @@ class RecencyFoldIn {
   RowLengths wanted_;
   double exponent_;
   std::shared_ptr<Backend> backend_;
+  /// The softmax negatives are sampled on the CPU, so that they match those of every later fold-in.
+  std::unique_ptr<Backend> sampler_;
   LoadedItems loaded_;
   FoldIn solve_;
 };
 
 void apply_recency(Model& model, const DatedRows& data, const RowLengths& wanted, Engine& engine) {
   if (adjustments_of(model).recency == 0.0) return;
-  const MemoryShape shape{.items = model.items.rows(), .rank = model.items.rank()};
+  const data::OwnUsers& own = data.own;
+  const RowIndex items = model.items.rows();
+  const bool is_spread = model.items.is_partial();
+  const MemoryShape shape{
+      .items = is_spread ? std::min(items, rows_of_fetch(model.items.shape(), own.team.size())) : items,
+      .rank = model.items.rank()};
   const auto users = std::make_shared<RecencyFoldIn>(
       model, data, wanted, engine.solving_backend(shape, model.objective, "recency"), engine.pool());
-  if (!model.read_users && !data.own.owns_all_users())
-    model.read_users = make_row_reader(std::exchange(model.users, FactorTable::partial(model.users.shape())));
-  mutable_adjustments(model).trained_users = model.read_users ? model.read_users : make_row_reader(model.users);
-  if (model.read_users) {
-    model.read_users = [users, read = model.read_users](RowRange rows) {
-      FactorTable batch = read(rows);
+  RowReader& trained = mutable_adjustments(model).trained_users;
+  if (!model.read_users && own.owns_all_users()) {
+    trained = make_row_reader(std::exchange(model.users, FactorTable(model.users)));
+    return users->compute_own(model.users);
+  }
+  FactorTable before = std::exchange(model.users, FactorTable::partial(model.users.shape()));
+  trained = model.read_users ? model.read_users : make_row_reader(std::move(before));
+  // A single worker that saves a failed job lacks the memory for all users, and reads them only once.
+  if (own.team.size() == 1 && !is_spread) {
+    model.read_users = [users, trained](RowRange rows) {
+      FactorTable batch = trained(rows);
       users->compute(rows, batch, rows.begin);
       return batch;
     };
     return;
   }
-  for (const RowRange rows : user_batches(model)) users->compute(rows, model.users, 0);
+  FactorTable adjusted = with_read_rows(model.users, own.numbers.ranges(), trained);
+  users->compute_own(adjusted);
+  model.read_users = make_row_reader(std::move(adjusted));
 }
 
 void store_recent_counts(Model& model, const DatedRows& data) {
@@ -104,7 +133,7 @@ void apply_times_to_items(Model& model, const DatedRows& data, double least_weig
                                          adjustments.trend_half_life, data.own.team, least_weight);
   adjustments.trained_items = std::make_shared<const FactorTable>(model.items);
   const std::unique_ptr<RowSolver> solver = make_row_solver(train_options_of(model));
-  for (RowIndex item = 0; item < model.items.rows(); ++item) {
+  for (const RowIndex item : list_rows(model.items.held())) {
     if (model.item_counts[item] == 0 || !is_warm(model, Side::kItems, item)) continue;
     solver->apply_trend(adjustments.trend[item], static_cast<float>(model.item_counts[item]), model.items.row(item));
   }

@@ -20,8 +20,8 @@ namespace concerto {
 
 /// Adjusts an implicit model that has just been trained and already has its cold rows. If `wanted` is given, recency is
 /// applied only to the users with interactions in it, and the counts for the recent-popularity baseline are skipped. If
-/// the model reads its users on demand, `engine` adjusts them when they are read. All workers of a team call this
-/// together. Each adjusts its own users and all items.
+/// a single worker reads its users on demand, `engine` adjusts them when they are read. All workers of a team call
+/// this together. Each adjusts its own users, and the items that it holds.
 void adjust_model(Model& model, const Config& config, const DatedRows& data, Engine& engine, const Log& log,
                   const std::optional<RowLengths>& wanted = {});
 

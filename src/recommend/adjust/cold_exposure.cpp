@@ -10,6 +10,7 @@
 #include "data/partition.hpp"
 #include "model/feature_map.hpp"
 #include "model/losses.hpp"
+#include "train/spread_rows.hpp"
 
 namespace concerto {
 namespace {
@@ -30,6 +31,18 @@ float row_dot_product(std::span<const float> first, std::span<const float> secon
 
 std::size_t count_warm_items(const Model& model) {
   return model.item_ids.used() - model.features_of(Side::kItems).cold_rows.size();
+}
+
+struct ListedItem {
+  float score;
+  float counts_above;  ///< The item owes its place to its features if the last score of the list is above this.
+  auto operator<=>(const ListedItem&) const = default;
+};
+
+/// Moves the `count` best items to the front of `list`, with the worst of them last, and returns them.
+std::span<const ListedItem> best_items(std::span<ListedItem> list, std::size_t count) {
+  std::ranges::nth_element(list, list.first(count - 1).end(), std::greater());
+  return list.first(count);
 }
 
 struct SampledUserInput {
@@ -72,8 +85,10 @@ std::vector<SampledUserInput> sample_trained_users(const Model& model, std::size
 
 }  // namespace
 
-ColdBlend::ColdBlend(const Model& model, std::vector<RareItem> rare)
-    : items(std::move(rare)), cold({static_cast<RowIndex>(items.size()), model.items.rank(), false}) {
+ColdBlend::ColdBlend(const Model& model, std::vector<RareItem> rare, std::span<const RowRange> own)
+    : items(std::move(rare)) {
+  std::erase_if(items, [own](const RareItem& item) { return !has_rows(own, {item.row, item.row + 1}); });
+  cold = FactorTable({static_cast<RowIndex>(items.size()), model.items.rank(), false});
   const SideFeatures& features = model.features_of(Side::kItems);
   const std::uint32_t reserved = loss_of(model.objective).reserved_factors;
   const auto length_of = [reserved](std::span<const float> row) {
@@ -107,23 +122,26 @@ bool ColdExposure::lists_have_most_items(const Model& model) {
 ColdExposure::ColdExposure(const Model& model, std::vector<RareItem> rare,
                            const std::function<bool(RowIndex)>& is_trained, const CompressedRows& seen,
                            const data::OwnUsers& own)
-    : blend_(model, std::move(rare)),
+    : own_items_(model.items.is_partial()
+                     ? model.items.held()
+                     : data::OwnUsers::divide_evenly(own.team, model.items.rows()).rows(model.items.rows())),
+      blend_(model, std::move(rare), own_items_),
       top_(std::clamp<std::size_t>(count_warm_items(model) / 10, 1, kCalibratedPlaces)),
       team_(own.team) {
   constexpr std::size_t kScores = 4'000'000;
   const std::vector<SampledUserInput> sample = sample_trained_users(
       model, std::clamp<std::size_t>(kScores / model.items.rows(), 20, 300), is_trained, seen, own);
-  sampled_ = sample.size();
   const std::size_t scaled = model.users.rank() - loss_of(model.objective).reserved_factors;
+  const std::vector<RowIndex> items = rows_where(own_items_, std::bind_front(&IdMap::is_used, &model.item_ids));
   std::vector<RowIndex> places(model.items.rows(), kNoRow);
   for (RowIndex k = 0; k < blend_.items.size(); ++k) places[blend_.items[k].row] = k;
 
-  for (std::size_t k = team_.index(); k < sample.size(); k += team_.size()) {
-    const std::span<const float> factors = sample[k].factors;
+  for (const SampledUserInput& user : sample) {
+    const std::span<const float> factors = user.factors;
     SampledUser& sampled = users_.emplace_back();
     std::vector<float> others;
-    for (RowIndex item = 0; item < places.size(); ++item) {
-      if (!model.item_ids.is_used(item) || std::ranges::binary_search(sample[k].hidden, item)) continue;
+    for (const RowIndex item : items) {
+      if (std::ranges::binary_search(user.hidden, item)) continue;
       const bool is_cold = places[item] != kNoRow && blend_.items[places[item]].is_cold;
       const float score = is_cold ? 0.0F : row_dot_product(factors, model.items.row(item));
       if (places[item] == kNoRow) {
@@ -140,24 +158,30 @@ ColdExposure::ColdExposure(const Model& model, std::vector<RareItem> rare,
 
 double ColdExposure::list_share_at(float scale) const {
   const std::vector<float> weights = blend_.weights_at(scale);
-  std::uint64_t places = 0;
-  std::vector<std::pair<float, const RareScore*>> list;
+  constexpr float kNever = std::numeric_limits<float>::infinity();
+  std::vector<ListedItem> own_lists;
+  std::vector<ListedItem> list;
   for (const SampledUser& user : users_) {
     list.clear();
-    for (const float score : user.best_others) list.emplace_back(score, nullptr);
+    for (const float score : user.best_others) list.push_back({score, kNever});
     for (const RareScore& rare : user.rare) {
       const float score = rare.trained + weights[rare.place] * (scale * rare.cold + blend_.popularity - rare.trained);
-      if (score > user.best_others.back()) list.emplace_back(score, &rare);
+      if (score <= user.best_others.back()) continue;
+      const RareItem& item = blend_.items[rare.place];
+      const float without_features = item.is_cold || item.is_fixed ? -kNever : rare.trained;
+      list.push_back({score, item.is_counted ? without_features : kNever});
     }
-    const auto last = list.begin() + static_cast<std::ptrdiff_t>(top_ - 1);
-    std::ranges::nth_element(list, last, std::greater());
-    for (const auto& [score, rare] : std::span(list).first(top_)) {
-      if (rare == nullptr) continue;
-      const RareItem& item = blend_.items[rare->place];
-      places += item.is_counted && (item.is_cold || item.is_fixed || rare->trained < last->first) ? 1 : 0;
-    }
+    own_lists.append_range(best_items(list, top_));
   }
-  return static_cast<double>(team_.sum(places)) / static_cast<double>(std::max<std::size_t>(sampled_ * top_, 1));
+  const std::vector<std::vector<ListedItem>> all_lists = team_.gather(own_lists);
+  std::uint64_t places = 0;
+  for (std::size_t first = 0; first < own_lists.size(); first += top_) {
+    list.clear();
+    for (const std::span<const ListedItem> lists : all_lists) list.append_range(lists.subspan(first, top_));
+    const std::span<const ListedItem> best = best_items(list, top_);
+    for (const ListedItem& item : best) places += item.counts_above < best.back().score ? 1 : 0;
+  }
+  return static_cast<double>(places) / static_cast<double>(std::max<std::size_t>(own_lists.size(), 1));
 }
 
 float ColdExposure::largest_scale(double share, float limit) const {

@@ -23,7 +23,8 @@ struct RareItem {
 /// The cold factors of rare items, and the weights for blending them with the trained factors.
 class ColdBlend {
  public:
-  ColdBlend(const Model& model, std::vector<RareItem> rare);
+  /// Takes those of the `rare` items that are in the rows `own`.
+  ColdBlend(const Model& model, std::vector<RareItem> rare, std::span<const RowRange> own);
 
   /// Returns the weight of each item's cold (feature-based) factors when they are multiplied by `scale`. Blending must
   /// not lower an item's scores, so the weight is 0 if its trained factors reach equally high scores.
@@ -41,7 +42,7 @@ class ColdBlend {
 class ColdExposure {
  public:
   /// Scores all items for a sample of the users that `is_trained` accepts. `seen` may have no rows. All workers of a
-  /// team make all calls together, and each scores a part of the sample.
+  /// team make all calls together, and each scores a part of the items.
   ColdExposure(const Model& model, std::vector<RareItem> rare, const std::function<bool(RowIndex)>& is_trained,
                const CompressedRows& seen, const data::OwnUsers& own = {});
 
@@ -67,10 +68,10 @@ class ColdExposure {
     std::vector<RareScore> rare;
   };
 
+  std::vector<RowRange> own_items_;
   ColdBlend blend_;
   std::size_t top_;
   data::Team team_;
-  std::size_t sampled_ = 0;  ///< The number of sampled users over all workers.
   std::vector<SampledUser> users_;
 };
 

@@ -3,6 +3,7 @@
 #include "recommend/adjust/cold_share.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <numeric>
 
@@ -16,6 +17,7 @@
 #include "recommend/adjust/cold_exposure.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
+#include "train/spread_rows.hpp"
 
 namespace concerto {
 namespace {
@@ -47,18 +49,18 @@ double feature_resolution(const CompressedRows& features, const FeatureEncoding&
 /// Calibrates `map` so that the norms of cold items are comparable to that of the average warm item. Coarse features,
 /// such as a few genres, give many items the same direction, and these would fill a list together. Such items stay
 /// closer to their predicted norm.
-void match_warm_item_norms(const Model& model, bool calibrates, FeatureMap& map) {
+void match_warm_item_norms(const Model& model, bool calibrates, const data::Team& team, FeatureMap& map) {
   const std::uint32_t reserved = loss_of(model.objective).reserved_factors;
-  double items = 0.0;
-  double lengths = 0.0;
-  double popularities = 0.0;
-  for (RowIndex item = 0; item < model.items.rows(); ++item) {
+  std::array<double, 3> sums{};
+  auto& [items, lengths, popularities] = sums;
+  for (const RowIndex item : list_rows(model.items.held())) {
     if (model.item_counts[item] == 0) continue;
     const std::span<const float> row = model.items.row(item);
     items += 1.0;
     lengths += std::sqrt(std::inner_product(row.begin(), row.end() - reserved, row.begin(), 0.0));
     popularities += row.back();
   }
+  if (model.items.is_partial()) team.reduce(std::span<double>(sums));
   if (reserved > 0) map.last_factor = static_cast<float>(popularities / items);
   if (!calibrates) return;
   const SideFeatures& features = model.features_of(Side::kItems);
@@ -118,8 +120,9 @@ std::vector<RareItem> rare_items(const Model& model) {
   return rare;
 }
 
-/// Recomputes the cold `items` with `map`, in both the adjusted and the unadjusted item factors.
-void set_cold_items(Model& model, const FeatureMap& map, std::span<const RowIndex> items) {
+/// Recomputes those cold `items` that the model holds with `map`, in both the adjusted and the unadjusted factors.
+void set_cold_items(Model& model, const FeatureMap& map, std::vector<RowIndex> items) {
+  std::erase_if(items, [&model](RowIndex item) { return !model.items.holds({item, item + 1}); });
   for (const RowIndex item : items) {
     apply_feature_map(map, model.features_of(Side::kItems).rows.rows, item, model.items, item);
     calibrate_cold_factors(map, model.objective, model.items.row(item));
@@ -178,7 +181,7 @@ void calibrate_cold_items(Model& model, const Config& config, const DatedRows& d
   if (!features.map) return;
   const auto map = std::make_shared<FeatureMap>(*features.map);
   features.map = map;
-  match_warm_item_norms(model, config.model.calibrate, *map);
+  match_warm_item_norms(model, config.model.calibrate, data.own.team, *map);
   if (config.model.calibrate) map->scale = find_cold_scale(model, config, data, log);
   map->scale *= static_cast<float>(config.model.cold_scale);
   set_cold_items(model, *map, features.cold_rows);
@@ -191,7 +194,7 @@ void blend_rare_items(Model& model) {
   if (rare.empty()) return;
   if (!adjustments_of(model).trained_items)
     mutable_adjustments(model).trained_items = std::make_shared<const FactorTable>(model.items);
-  const ColdBlend blend(model, std::move(rare));
+  const ColdBlend blend(model, std::move(rare), model.items.held());
   const std::vector<float> weights = blend.weights_at(1.0F);
   for (RowIndex k = 0; k < weights.size(); ++k) {
     const std::span<float> row = model.items.row(blend.items[k].row);

@@ -9,12 +9,14 @@
 
 #include "base/random/rng.hpp"
 #include "compute/row_copies.hpp"
+#include "data/partition.hpp"
 #include "data/times/timeline.hpp"
 #include "data/times/visits.hpp"
-#include "load/fitted_settings.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/factor_source.hpp"
+#include "recommend/team_fold_in.hpp"
 #include "run/evaluation/measuring.hpp"
+#include "train/spread_rows.hpp"
 
 namespace concerto {
 namespace {
@@ -115,9 +117,14 @@ class PartEvaluator {
     part.objective = model_.objective;
     part.lowest_value = model_.lowest_value;
     part.highest_value = model_.highest_value;
-    part.items = gather_factors(model_.items, items_);
+    part.items = blank_like(model_.items, static_cast<RowIndex>(items_.size()));
+    for (const RowRange held : batches_within(model_.items.held(), model_.items.shape())) {
+      const auto first = std::ranges::lower_bound(items_, held.begin);
+      FactorTable some = gather_factors(model_.items, {first, std::ranges::lower_bound(items_, held.end)});
+      if (unknown) clear_factors(some, unknown != Side::kItems);
+      part.items.copy_rows(some, {0, some.rows()}, static_cast<RowIndex>(first - items_.begin()));
+    }
     part.item_ids = IdMap::indices(part.items.rows(), kRowOrderSeed, 0);
-    if (unknown) clear_factors(part.items, unknown != Side::kItems);
     part.users = FactorTable::partial(model_.users.shape());
     part.read_users = [&](RowRange rows) {
       FactorTable users = user_rows(model_, rows);
@@ -191,18 +198,19 @@ std::optional<PartMetrics> evaluate_visits(const Model& model, std::span<const V
   const VisitRows own(model, visits, rows);
   const HeldOutFacts whole = data::gather_held_out_facts(own.later, team);
 
-  BatchEvaluator measures(model, metrics, whole, false, engine.backend());
-  if (rows.size() > 0) {
-    Backend& backend = engine.fold_in_backend(model.items.shape(), model.objective);
-    CompressedMatrix weights = own.given;
-    if (const double recency = adjustments_of(model).recency; recency > 0.0)
-      data::weigh_by_recency(weights, own.time_positions, recency);
-    const FoldIn solve = make_row_solver(fold_in_options_of(model))->fold_in(backend, fixed_items(model));
-    FactorTable users = solve(backend, weights.view(), nullptr);
-    std::ranges::fill(weights.values, 1.0F);  // For the user's own item counts, each folded-in item counts once.
-    measures.add(std::move(users), own.later, own.given.view(), {rows}, weights.view());
-  }
-  PartMetrics part{std::string(kNewUsersPart), whole.entries(), measures.values(whole, team)};
+  CompressedMatrix weights = own.given;
+  if (const double recency = adjustments_of(model).recency; recency > 0.0)
+    data::weigh_by_recency(weights, own.time_positions, recency);
+  FactorTable users({rows.size(), model.items.rank(), model.objective.biases});
+  Backend& backend = engine.fold_in_backend(model.items.shape(), model.objective);
+  fold_in_together(model, weights.view(), team, backend, [&](RowRange some, const FoldIn& solve) {
+    users.copy_rows(solve(backend, local_rows(weights.view(), {&some, 1}).view(), nullptr), {0, some.size()},
+                    some.begin);
+  });
+  std::ranges::fill(weights.values, 1.0F);  // For the user's own item counts, each folded-in item counts once.
+  BatchEvaluator measures(model, metrics, whole, false, engine.backend(), team);
+  measures.add(std::move(users), own.later, own.given.view(), {rows}, weights.view());
+  PartMetrics part{std::string(kNewUsersPart), whole.entries(), measures.values(whole)};
   const auto rank_by = [&](const std::vector<float>& counts) -> std::optional<MetricValues> {
     if (counts.empty()) return std::nullopt;
     MetricSums sums(metrics, whole);

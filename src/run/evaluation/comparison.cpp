@@ -24,10 +24,12 @@
 #include "load/provenance.hpp"
 #include "load/user_items.hpp"
 #include "model/adjustments.hpp"
+#include "model/model_reader.hpp"
 #include "run/evaluation/evaluation.hpp"
 #include "run/training_memory.hpp"
 #include "train/metrics/ranking.hpp"
 #include "train/row_store.hpp"
+#include "train/spread_rows.hpp"
 
 namespace concerto {
 namespace {
@@ -107,19 +109,19 @@ class SharedPreviousModel {
   SharedPreviousModel(const std::filesystem::path& path, const Model& model, const data::OwnUsers& own)
       : team_(own.team) {
     if (team_.index() == 0) {
-      old_ = load_model_lazily(path, SeenPart::kNone);
-      if (concerto::was_updated(old_)) old_ = load_model_lazily(path, SeenPart::kPairs);
+      old_ = load_model_without_factors(path, SeenPart::kNone);
+      if (concerto::was_updated(old_)) old_ = load_model_without_factors(path, SeenPart::kPairs);
       facts_ = {concerto::was_updated(old_), old_.seen != nullptr,
                 have_different_id_bases(old_.user_ids, model.user_ids) ||
                     have_different_id_bases(old_.item_ids, model.item_ids)};
     }
-    if (team_.size() > 1) share_items();
+    team_.size() > 1 ? spread_items() : load_items(old_);
     item_rows_ = map_rows_to_previous(old_.item_ids, model.item_ids, {}, {});
     user_rows_ = map_rows_to_previous(old_.user_ids, model.user_ids, own.numbers, team_);
   }
 
-  /// Returns the previous model, with its items, objective and sample of training pairs. Only the first worker also has
-  /// its users.
+  /// Returns the previous model, with a share of its items, its objective and its sample of training pairs. Only the
+  /// first worker also has its users.
   [[nodiscard]] const Model& model() const noexcept { return old_; }
   [[nodiscard]] bool was_updated() const noexcept { return facts_.was_updated; }
   [[nodiscard]] bool has_seen() const noexcept { return facts_.has_seen; }
@@ -189,7 +191,7 @@ class SharedPreviousModel {
     bool has_seen = false;
     bool id_bases_differ = false;
   };
-  void share_items() {
+  void spread_items() {
     const bool is_first = team_.index() == 0;
     const data::Message description = query_first_worker(team_, is_first, [this](bool) {
       data::Message message;
@@ -210,10 +212,15 @@ class SharedPreviousModel {
           .read_trusted(facts_, old_.objective, old_.lowest_value, old_.highest_value, old_.trained_pairs.lowest, users,
                         items, ids, adjustments.repeats, adjustments.trend, old_.item_counts);
       old_.users = FactorTable::partial(users);
-      old_.items = FactorTable(items);
+      old_.items = FactorTable::partial(items);
       old_.item_ids = IdMap::deserialize(ids, "the ids of the previous model");
     }
-    all_reduce_rows(old_.items, team_);
+    const TableShape shape = old_.items.shape();
+    const RowRange offered{0, is_first ? shape.rows : 0};
+    const std::vector<RowRange> own = data::OwnUsers::divide_evenly(team_, shape.rows).rows(shape.rows);
+    const FactorTable fetched = fetch_rows(team_, batches_within({&offered, 1}, shape),
+                                           std::exchange(old_.read_items, {}), shape, list_rows(own));
+    for (const RowRange rows : own) old_.items.copy_rows(fetched, {0, rows.size()}, rows.begin);
   }
 
   data::Team team_;
@@ -251,7 +258,7 @@ class PreviousModelEvaluator {
         run_(&run),
         ranks_(has_ranking(run.metrics)),
         test_(data::gather_held_out_facts(run.test, run.own.team)),
-        measures_(old.model(), run.metrics, test_, run.clips, run.backend) {
+        measures_(old.model(), run.metrics, test_, run.clips, run.backend, run.own.team) {
     facts_.users = old.model().users.rows();
     facts_.items = old.model().items.rows();
     const HeldOutBatches batches(run.test);
@@ -270,7 +277,7 @@ class PreviousModelEvaluator {
   }
 
   [[nodiscard]] bool knows_a_user() const noexcept { return facts_.has_known_user; }
-  [[nodiscard]] MetricValues values() const { return measures_.values(facts_, run_->own.team); }
+  [[nodiscard]] MetricValues values() const { return measures_.values(facts_); }
   [[nodiscard]] double share_of_new_users() const {
     return static_cast<double>(facts_.unknown_users - test_.unknown_users) / std::max<RowIndex>(test_.known_users, 1);
   }
@@ -310,7 +317,7 @@ class PreviousModelEvaluator {
     std::ranges::replace(rows, kNoRow, any);  // These users have no interactions, so any row will do.
     FactorTable factors = old_->users(rows);
     const CompressedMatrix counts = old_->own_counts(rows);
-    if (!rows.empty()) measures_.add(std::move(factors), part, seen.view(), users, counts.view());
+    measures_.add(std::move(factors), part, seen.view(), users, counts.view());
   }
 
   [[nodiscard]] CompressedMatrix known_entries(const CompressedRows& from, std::span<const RowIndex> old_rows) const {

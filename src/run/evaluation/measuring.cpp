@@ -6,12 +6,31 @@
 
 #include <fmt/format.h>
 
+#include "compute/row_copies.hpp"
 #include "data/partition.hpp"
 #include "load/own_rows.hpp"
+#include "train/metrics/item_batches.hpp"
 #include "train/metrics/ranking.hpp"
 #include "train/row_store.hpp"
 
 namespace concerto {
+namespace {
+
+/// Divides a worker's `users` into batches that all items visit. There are as few as the memory for their lists allows,
+/// and equally many on each worker.
+std::vector<RowRange> visited_batches(const std::vector<Metric>& metrics, const HeldOutFacts& whole, RowIndex users,
+                                      const data::Team& team) {
+  constexpr RowIndex kRankedUsers = 32'768;
+  const auto ranking = std::ranges::find_if(metrics, &Metric::is_ranking);
+  const RowIndex ranked =
+      ranking == metrics.end() ? 0 : whole.known_users / sampling_ratio(whole.known_users, ranking->sampled_users);
+  std::vector<RowRange> batches;
+  for (data::Share batch{0, 1 + ranked / kRankedUsers / team.size()}; batch.index < batch.count; ++batch.index)
+    batches.push_back({static_cast<RowIndex>(batch.begin(users)), static_cast<RowIndex>(batch.end(users))});
+  return batches;
+}
+
+}  // namespace
 
 HeldOutBatches::HeldOutBatches(const HeldOut& held_out) : known_(held_out.known.view()), unknown_(held_out.unknown) {
   std::ranges::stable_sort(unknown_, {}, &UnknownEntry::user);
@@ -75,13 +94,15 @@ TopKResult CountMerger::merged_top_k(TopKQuery query, const CompressedRows& coun
 }
 
 BatchEvaluator::BatchEvaluator(const Model& model, const std::vector<Metric>& metrics, HeldOutFacts whole, bool clips,
-                               Backend& backend)
+                               Backend& backend, data::Team team)
     : metrics_(metrics),
-      items_(backend.create_table(model.items.shape())),
+      team_(std::move(team)),
+      items_(&model.items),
+      loaded_items_(model.items.is_partial() ? nullptr : upload_table(model.items, backend)),
       sums_(metrics, HeldOutFacts{.items = model.items.rows(), .known_users = whole.known_users}) {
-  backend.write_rows(*items_, {0, model.items.rows()}, model.items);
   scorer_.backend = &backend;
-  scorer_.items = items_.get();
+  scorer_.items = loaded_items_.get();
+  scorer_.ranks_at_once = !loaded_items_;
   scorer_.host_items = &model.items;
   scorer_.mean = model.objective.mean;
   if (clips) {
@@ -95,24 +116,37 @@ BatchEvaluator::BatchEvaluator(const Model& model, const std::vector<Metric>& me
 
 void BatchEvaluator::add(FactorTable users, const HeldOut& part, const CompressedRows& seen, std::vector<RowRange> rows,
                          const CompressedRows& counts, RowIndex first) {
-  const RowStore store(*scorer_.backend, std::move(users));
+  Backend& backend = *scorer_.backend;
+  const ItemBatches batches = [&](const VisitItems& visit) { visit_spread_items(backend, *items_, team_, visit); };
+  if (part.entries() == 0) {  // The other members still need this one's items.
+    for (const bool is_measured : {sums_.has_ratings(), std::ranges::any_of(metrics_, &Metric::is_ranking)}) {
+      if (is_measured && !loaded_items_) batches([](auto&&...) {});
+    }
+    return;
+  }
+  const RowStore store(backend, std::move(users));
   Scorer scorer = scorer_;
   scorer.users = &store.buffer();
   scorer.host_users = &store.factors();
-  sums_.measure_ratings(scorer, part);
+  if (loaded_items_) {
+    sums_.measure_ratings(scorer, part);
+  } else if (sums_.has_ratings()) {
+    measure_ratings_in_batches(scorer, part, batches, sums_);
+  }
   // Set the global row numbers only now. The rankings use them to sample and identify users, but `measure_ratings`
   // would index `host_users` with them.
   scorer.user_numbers = LocalRows(std::move(rows));
-  if (merger_) {
-    scorer.top_k = [&, &merger = *merger_](const TopKQuery& query) {
-      return merger.merged_top_k(query, counts, first, std::bind_front(&Backend::top_k, scorer_.backend));
-    };
-  }
+  const CountMerger::TopK rank = [&](const TopKQuery& query) {
+    return loaded_items_ ? backend.top_k(query) : rank_item_batches(backend, query, items_->rows(), batches);
+  };
+  scorer.top_k = [&](const TopKQuery& query) {
+    return merger_ ? merger_->merged_top_k(query, counts, first, rank) : rank(query);
+  };
   sums_.measure_rankings(scorer, part, seen, 1);
 }
 
-MetricValues BatchEvaluator::values(const HeldOutFacts& whole, const data::Team& team) const {
-  return reduce_metric_values(sums_, metrics_, whole, team);
+MetricValues BatchEvaluator::values(const HeldOutFacts& whole) const {
+  return reduce_metric_values(sums_, metrics_, whole, team_);
 }
 
 MetricValues reduce_metric_values(const MetricSums& own, const std::vector<Metric>& metrics, const HeldOutFacts& whole,
@@ -148,22 +182,24 @@ MetricValues measure_model(const Model& model, const HeldOut& held_out, const Co
                            const std::optional<HeldOutFacts>& part_of) {
   const HeldOutFacts whole = part_of ? *part_of : data::gather_held_out_facts(held_out, own.team);
   require_measurable(whole, metrics);
-  BatchEvaluator measures(model, metrics, whole, clips, backend);
+  BatchEvaluator measures(model, metrics, whole, clips, backend, own.team);
   const CompressedRows& counts = adjustments_of(model).own_counts.rows;
-  if (!model.read_users && own.owns_all_users()) {
+  const bool is_spread = model.items.is_partial();
+  if (!model.read_users && own.owns_all_users() && !is_spread) {
     measures.add(model.users, held_out, seen, {{0, model.users.rows()}}, counts);
-    return measures.values(whole, own.team);
+    return measures.values(whole);
   }
   const HeldOutBatches batches(held_out);
   LongStep step = ranking_step();
-  for (const RowRange local : local_batches(model, own)) {
+  for (const RowRange local :
+       is_spread ? visited_batches(metrics, whole, seen.rows, own.team) : local_batches(model, own)) {
     step.set_progress(local.begin, seen.rows);
     const HeldOut part = batches.batch(local);
-    if (part.entries() == 0) continue;
-    measures.add(local_user_rows(model, own, local), part, local_rows(seen, std::span(&local, 1)).view(),
+    const RowRange read = part.entries() > 0 ? local : RowRange();
+    measures.add(local_user_rows(model, own, read), part, local_rows(seen, std::span(&read, 1)).view(),
                  own.to_global_rows(local), counts, local.begin);
   }
-  return measures.values(whole, own.team);
+  return measures.values(whole);
 }
 
 void warn_of_unranked_users(const MetricValues& values, const Log& log) {

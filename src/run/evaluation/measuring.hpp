@@ -1,6 +1,6 @@
 // Computes the metrics of a finished model, whose user factors may be in memory or be read in batches. If a function
 // takes a team or `OwnUsers`, the workers call it together, each with the interactions of its own users, and all get
-// the metrics of all users.
+// the metrics of all users. If the model's items are partial, they visit the users in batches.
 #pragma once
 
 #include <memory>
@@ -74,16 +74,19 @@ class BatchEvaluator {
   /// The model and the backend must outlive this object. `whole` describes the whole test set, and determines which
   /// users are sampled.
   BatchEvaluator(const Model& model, const std::vector<Metric>& metrics, HeldOutFacts whole, bool clips,
-                 Backend& backend);
+                 Backend& backend, data::Team team);
   /// Evaluates a batch. `users`, `part` and `seen` have one row per user of the batch, and `rows` gives these users'
-  /// global row numbers. Their own item counts begin at row `first` of `counts`.
+  /// global row numbers. Their own item counts begin at row `first` of `counts`. If the items are
+  /// partial, all members call this equally often. The other arguments are ignored if `part` has no interactions.
   void add(FactorTable users, const HeldOut& part, const CompressedRows& seen, std::vector<RowRange> rows,
            const CompressedRows& counts, RowIndex first = 0);
-  [[nodiscard]] MetricValues values(const HeldOutFacts& whole, const data::Team& team) const;
+  [[nodiscard]] MetricValues values(const HeldOutFacts& whole) const;
 
  private:
   std::vector<Metric> metrics_;
-  std::unique_ptr<Buffer> items_;
+  data::Team team_;
+  const FactorTable* items_;
+  std::unique_ptr<Buffer> loaded_items_;  ///< Null if the items are partial.
   Scorer scorer_;
   MetricSums sums_;
   std::optional<CountMerger> merger_;

@@ -11,6 +11,7 @@
 #include "train/metrics/ranking.hpp"
 #include "train/row_store.hpp"
 #include "train/shards.hpp"
+#include "train/spread_rows.hpp"
 
 namespace concerto {
 namespace {
@@ -63,9 +64,21 @@ TopKResult empty_lists(const TopKQuery& query) {
 
 }  // namespace
 
+/// Each member begins at another batch, so that all owners send at the same time.
+void visit_spread_items(Backend& backend, const FactorTable& own, const data::Team& team, const VisitItems& visit) {
+  const std::size_t count = (own.rows() - 1) / rows_of_fetch(own.shape(), team.size()) + 1;
+  for (std::size_t turn = 0; turn < count; ++turn) {
+    const data::Share batch{(turn + count * team.index() / team.size()) % count, count};
+    const RowRange rows{static_cast<RowIndex>(batch.begin(own.rows())), static_cast<RowIndex>(batch.end(own.rows()))};
+    const RowStore table(backend, fetch_rows(team, own, list_rows({&rows, 1})));
+    visit(rows, table.buffer(), &table.factors());
+  }
+}
+
 TopKResult rank_item_batches(Backend& backend, const TopKQuery& query, RowIndex items, const ItemBatches& batches) {
   TopKResult best = empty_lists(query);
   LongStep step = ranking_step();
+  RowIndex done = 0;
   batches([&](RowRange rows, const Buffer& table, const FactorTable* /*biases*/) {
     const CompressedMatrix seen = query.exclude != nullptr ? slice_columns(*query.exclude, rows) : CompressedMatrix();
     const CompressedRows hidden = seen.view();
@@ -76,8 +89,9 @@ TopKResult rank_item_batches(Backend& backend, const TopKQuery& query, RowIndex 
       TopKResult found = backend.top_k(some);
       for (RowIndex& item : found.candidates) item += item == kNoRow ? 0 : rows.begin;
       merge_lists(found, query.k, query.tie_order, begin * query.k, best);
-      step.set_progress(rows.begin + rows.size() * begin / query.rows.size(), items);
+      step.set_progress(done + rows.size() * begin / query.rows.size(), items);
     }
+    done += rows.size();
   });
   return best;
 }

@@ -8,10 +8,13 @@
 
 namespace concerto {
 
-/// Calls its argument for ascending ranges of items, each with a table of these rows in the backend. `biases` has
+/// Calls its argument for disjoint ranges of items, each with a table of these rows in the backend. `biases` has
 /// their biases on the host, and may be null if no ratings are measured.
 using VisitItems = std::function<void(RowRange rows, const Buffer& table, const FactorTable* biases)>;
 using ItemBatches = std::function<void(const VisitItems&)>;
+
+/// Visits all items of a matrix of which each member holds its `own` rows. All members call this together.
+void visit_spread_items(Backend& backend, const FactorTable& own, const data::Team& team, const VisitItems& visit);
 
 /// Answers a query, whose candidates are the items of `batches`. It calls `batches` once, even if there are no users.
 /// `items` is the number of all items.

@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "base/team.hpp"
 #include "base/thread_pool.hpp"
 #include "compute/host_table.hpp"
 #include "data/partition.hpp"
@@ -109,13 +110,15 @@ struct LoadedItems {
 
 /// The items against which users are folded in. They are either in `table`, or are provided by `read` and `gram`.
 struct FixedItems {
+  static constexpr RowIndex kSampledRows = 65'536;  ///< A solver that samples negatives reads the first so many rows.
+
   const FactorTable* table = nullptr;
   RowIndex trained_rows = 0;  ///< The number of items that is used in penalties and for sampling negatives.
   /// The cold items, in ascending order. They are left out of sums and samples over all items.
   std::span<const RowIndex> cold_rows{};
   std::function<FactorTable(std::span<const RowIndex>)> read{};
   /// Returns the items' Gram matrix in the layout of `gram_of_items`. It is not called after `RowSolver::fold_in()` has
-  /// returned.
+  /// returned. If it is set, `table` needs only the rows that the histories name.
   std::function<std::vector<double>()> gram{};
   const FactorTable* scored = nullptr;  ///< The item factors whose scores are explained, if they differ from `table`.
   /// An optional cache that keeps the items on the GPU between calls. All calls must then come from one thread and use
@@ -205,8 +208,11 @@ class RowSolver {
   [[nodiscard]] virtual WorkModel work_model() const = 0;
   [[nodiscard]] virtual MemoryShape::Solver kernel() const = 0;
   [[nodiscard]] virtual Objective objective_of_epoch(std::uint32_t epoch) const = 0;
-  /// Detects a collapse of the item factors, a failure of training that the loss does not reveal.
-  [[nodiscard]] virtual Collapse detect_collapse(const FactorTable& /*items*/) const { return {}; }
+  /// Detects a collapse of the item factors, a failure of training that the loss does not reveal. If `items` is
+  /// partial, all members of `team` call this together, each with its own.
+  [[nodiscard]] virtual Collapse detect_collapse(const FactorTable& /*items*/, const data::Team& /*team*/) const {
+    return {};
+  }
   /// Returns advice on which settings to change if the model is worse than a baseline.
   [[nodiscard]] virtual std::string advice_on_quality() const = 0;
 };

@@ -17,7 +17,7 @@
 #include "config/train_options.hpp"
 #include "machine/machine.hpp"
 #include "machine/memory.hpp"
-#include "run/training_memory.hpp"
+#include "run/finishing.hpp"
 #include "train/epoch_measures.hpp"
 #include "train/features/row_priors.hpp"
 
@@ -164,15 +164,25 @@ class WorkerSizes {
     const Config& config = job_->config;
     const auto [users, items] = layout_->home == Side::kItems ? std::pair(items_, users_) : std::pair(users_, items_);
     const bool has_times = config.model.uses_times() || (job_->data->has_read_times && shape_.is_implicit);
-    std::uint64_t sum = own_bytes() + bytes_of(copied_.lasting) + job_->comparison_bytes;
+    std::uint64_t sum =
+        own_bytes() + bytes_of(copied_.lasting) + job_->comparison_bytes.of_worker(std::max(workers_, 1U));
     sum += per_worker(2 * offsets_ + shape_.entries * ((shape_.values ? 8 : 4) + (has_times ? 16 : 0)));
     if (has_times && config.model.repeats) sum += per_worker(4 * shape_.entries + 24 * job_->data->merging.merged);
     sum += per_worker(24 * std::max(job_->data->test.facts().entries(), job_->data->validation.facts().entries()));
-    if (layout_->is_partitioned) sum += per_worker(users_ + items_);  // Room to solve lost rows.
-    if (!needs_all_items(config, *job_->data)) return sum;
-    // A copy of the trained model is kept, because the work after training is repeated if a worker is lost.
-    sum += 2 * items + (layout_->is_partitioned && (!is_sgd_ || layout_->home == Side::kUsers) ? 0 : users);
-    return sum + (config.model.recency > 0.0 ? per_worker(users) + items : 0);
+    // This is room to solve lost rows, and later for a batch of users and the model's own copy of its items.
+    const bool are_items_spread = layout_->partitions(Side::kItems, !is_sgd_);
+    const std::uint64_t own_items = are_items_spread ? per_worker(items) : items;
+    sum += own_items + (layout_->is_partitioned ? per_worker(users) : 0);
+    const bool alters_rows = finishing_alters_rows(config, job_->data->features);
+    if (!alters_rows && !job_->data->test.is_there() && job_->data->test_visits.empty()) return sum;
+    constexpr std::uint64_t kBytesOfItem = 48;  // Its counts, its trend, and its places in the baselines.
+    const RowIndex all_items = job_->shape.items;
+    sum += kBytesOfItem * all_items;
+    if (are_items_spread)
+      sum += 3 * bytes_of(std::min(all_items, rows_of_fetch({all_items, shape_.rank}, std::max(workers_, 1U))));
+    if (alters_rows) sum += 2 * own_items;  // They are kept unadjusted too, and are copied to make room for cold rows.
+    if (job_->data->features.for_side(Side::kUsers) && !layout_->partitions(Side::kUsers, !is_sgd_)) sum += users;
+    return sum + (config.model.recency > 0.0 ? per_worker(users) : 0);
   }
 
   /// Returns the extra memory needed after a worker is lost. A synchronous worker then reads its new, larger set of
@@ -316,11 +326,6 @@ std::string suggest_memory_remedies(const WorkerMemory& job, Rank workers, std::
 }
 
 }  // namespace
-
-bool needs_all_items(const Config& config, const LoadedData& data) {
-  return !data.features.empty() || config.model.uses_times() || data.cold_test.is_there() ||
-         (!config.output.publish_if.empty() && data.test.is_there());
-}
 
 std::uint64_t predict_sampling_bytes(const MemoryShape& shape) {
   const std::uint64_t rows = std::uint64_t{std::min(shape.users, kSampledRows)} + std::min(shape.items, kSampledRows);

@@ -11,6 +11,7 @@
 #include "compute/backend.hpp"
 #include "load/training_data.hpp"
 #include "machine/engine.hpp"
+#include "run/training_memory.hpp"
 #include "train/shards.hpp"
 
 namespace concerto {
@@ -44,8 +45,8 @@ struct WorkerMemory {
   const LoadedData* data;
   MemoryShape shape;
   JobShape degrees;
-  std::uint64_t comparison_bytes;  ///< The memory for evaluating the previous model.
-  Rank min_workers = 0;            ///< The value of --min-ranks, or 0 if the job need not fit with fewer workers.
+  ComparisonBytes comparison_bytes;
+  Rank min_workers = 0;  ///< The value of --min-ranks, or 0 if the job need not fit with fewer workers.
   /// The memory that lost workers on the same machine free for each remaining worker, if the job shrinks to
   /// `min_workers`.
   std::uint64_t freed_bytes = 0;
@@ -74,8 +75,5 @@ struct MemoryCheckResult {
 
 /// Returns the most memory that a worker's samples for the consistency index can take.
 [[nodiscard]] std::uint64_t predict_sampling_bytes(const MemoryShape& shape);
-
-/// Returns whether each worker must collect the partitioned items after training, to adjust or to evaluate the model.
-[[nodiscard]] bool needs_all_items(const Config& config, const LoadedData& data);
 
 }  // namespace concerto

@@ -17,7 +17,6 @@
 namespace concerto {
 namespace {
 
-constexpr RowIndex kMostCandidates = 65'536;
 constexpr std::uint32_t kNegatives = 1536;
 
 /// Blends the `prior` from a user's features into the user's direction. The softmax loss has no penalty, so the prior
@@ -37,7 +36,7 @@ class SoftmaxFoldIn {
                static_cast<float>(objective.popularity)} {
     const RowIndex items = fixed.trained_rows;
     // Rows are in random order, so the first ones are a random sample.
-    std::vector<RowIndex> first(std::min(items, kMostCandidates));
+    std::vector<RowIndex> first(std::min(items, FixedItems::kSampledRows));
     std::iota(first.begin(), first.end(), RowIndex{0});
     const FactorTable candidates = items_.rows(first);
     std::vector<EntryIndex> offsets{0};

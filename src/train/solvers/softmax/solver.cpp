@@ -34,18 +34,21 @@ struct PrefetchedPlans {
 };
 
 /// Returns the norm of the mean direction of the nonzero rows, or 0 if there are too few rows for it to be meaningful.
-double mean_direction_norm(const FactorTable& table) {
+double mean_direction_norm(const FactorTable& table, const data::Team& team) {
   constexpr RowIndex kFewestRows = 200;
-  constexpr RowIndex kEnoughRows = 20'000;  // Rows are in random order, so the first ones are a random sample.
   std::vector<double> sum(table.rank() - 1);
   RowIndex count = 0;
   for (const RowRange held : table.held()) {
-    for (RowIndex r = held.begin; r < held.end && count < kEnoughRows; ++r) {
+    for (RowIndex r = held.begin; r < held.end; ++r) {
       const std::span<const float> row = table.row(r);
       if (std::ranges::all_of(row, [](float value) { return value == 0.0F; })) continue;
       for (std::size_t c = 0; c < sum.size(); ++c) sum[c] += row[c];
       ++count;
     }
+  }
+  if (table.is_partial()) {
+    team.reduce(std::span(sum));
+    count = static_cast<RowIndex>(team.sum(count));
   }
   return count < kFewestRows ? 0.0 : std::sqrt(std::inner_product(sum.begin(), sum.end(), sum.begin(), 0.0)) / count;
 }
@@ -202,8 +205,8 @@ Objective SoftmaxSolver::objective_of_epoch(std::uint32_t epoch) const {
 
 /// With a balance above 1, the loss also falls if all items move away from all users. If that effect dominates, the
 /// items crowd around one direction and the ranking is lost.
-Collapse SoftmaxSolver::detect_collapse(const FactorTable& items) const {
-  const double concentration = mean_direction_norm(items);
+Collapse SoftmaxSolver::detect_collapse(const FactorTable& items, const data::Team& team) const {
+  const double concentration = mean_direction_norm(items, team);
   const double drift = (options_.objective.balance - 1.0) * concentration;
   if (drift < 0.17) return {};
   return {

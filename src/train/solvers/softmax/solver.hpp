@@ -26,7 +26,7 @@ class SoftmaxSolver final : public RowSolver {
   [[nodiscard]] std::string advice_on_quality() const override;
   void begin_tiles(const FixedSide& own, std::uint32_t epoch, TileInputs& inputs) const override;
   [[nodiscard]] Objective objective_of_epoch(std::uint32_t epoch) const override;
-  [[nodiscard]] Collapse detect_collapse(const FactorTable& items) const override;
+  [[nodiscard]] Collapse detect_collapse(const FactorTable& items, const data::Team& team) const override;
   /// The first two epochs establish the users' normalizers and the coarse structure.
   [[nodiscard]] std::uint32_t full_sweep_epochs() const override { return 2; }
   /// Returns false, because a user's step is not a sum over its items.

@@ -8,6 +8,7 @@
 #include "compute/device.hpp"
 #include "compute/row_copies.hpp"
 #include "data/local_rows.hpp"
+#include "train/backend_arrays.hpp"
 #include "train/solvers/squared/solver.hpp"
 #include "train/solvers/squared/summed_solve.hpp"
 #include "train/sums/packed_gram.hpp"
@@ -36,24 +37,22 @@ double largest_change(const FactorTable& before, const FactorTable& after) {
   return largest;
 }
 
-FactorTable warm_items(const FixedItems& items) {
-  FactorTable warm = *items.table;
-  for (const RowIndex row : items.cold_rows) std::ranges::fill(warm.row(row), 0.0F);
-  return warm;
-}
-
-/// Runs the kernels of training, which are the fastest way to fold in many users. Only those of a GPU take cold items
-/// and priors.
+/// Runs the kernels of training, which are the fastest way to fold in many users. Only those of a GPU take priors, and
+/// `given_gram`, which is empty if the Gram matrix is that of the table.
 FactorTable solve_against_all(Backend& backend, const FixedItems& all, const CompressedRows& histories,
-                              const Objective& objective, const FactorTable* prior) {
+                              const Objective& objective, std::span<const double> given_gram,
+                              const FactorTable* prior) {
   const FactorTable& items = *all.table;
   const TableShape shape{histories.rows, items.rank(), items.shape().biases};
   FactorTable users(shape);
   LoadedItems for_this_call;
   auto& [fixed, gram] = all.loaded != nullptr && device_of(backend) != nullptr ? *all.loaded : for_this_call;
-  if (!gram && !all.cold_rows.empty() && objective.is_implicit())
-    gram = backend.gram(*upload_fp32_table(warm_items(all), backend));
   if (!fixed) fixed = upload_fp32_table(items, backend);
+  if (!gram && !given_gram.empty()) {
+    BackendFloats packed(backend, "Gram matrices");
+    copy_from_host(backend, std::vector<float>(given_gram.begin(), given_gram.end()), packed.resize(given_gram.size()));
+    gram = backend.prepare_part(*fixed, items.rank(), packed.floats());
+  }
   if (!gram && objective.is_implicit()) gram = backend.gram(*fixed);
   const auto target = create_fp32_table(shape, backend);
   const auto ratings = backend.load_ratings(histories);
@@ -84,7 +83,10 @@ FactorTable solve_against_all(Backend& backend, const FixedItems& all, const Com
 }
 
 std::vector<double> gram_of_warm_items(Backend& backend, const FixedItems& items) {
-  return items.table == nullptr ? items.gram() : gram_of_items(backend, warm_items(items));
+  if (items.gram) return items.gram();
+  FactorTable warm = *items.table;
+  for (const RowIndex row : items.cold_rows) std::ranges::fill(warm.row(row), 0.0F);
+  return gram_of_items(backend, warm);
 }
 
 }  // namespace
@@ -92,15 +94,16 @@ std::vector<double> gram_of_warm_items(Backend& backend, const FixedItems& items
 FoldIn SquaredSolver::fold_in(Backend& backend, const FixedItems& items) const {
   const Objective objective = constrained_objective();
   const bool is_plain =
-      items.table != nullptr &&
-      (!objective.needs_gram() || (items.cold_rows.empty() && items.trained_rows == items.table->rows()));
+      items.table != nullptr && (!objective.needs_gram() ||
+                                 (!items.gram && items.cold_rows.empty() && items.trained_rows == items.table->rows()));
   std::vector<double> gram;
   if (objective.needs_gram() && !is_plain) gram = gram_of_warm_items(backend, items);
   return [items, objective, is_plain, gram, rank = options_.rank](Backend& own, const CompressedRows& histories,
                                                                   const FactorTable* prior) {
-    const bool is_on_gpu =
-        items.table != nullptr && items.trained_rows <= items.table->rows() && device_of(own) != nullptr;
-    if (is_on_gpu || (is_plain && prior == nullptr)) return solve_against_all(own, items, histories, objective, prior);
+    const bool is_on_gpu = items.table != nullptr && (items.gram || items.trained_rows <= items.table->rows()) &&
+                           device_of(own) != nullptr;
+    if (is_on_gpu || (is_plain && prior == nullptr))
+      return solve_against_all(own, items, histories, objective, gram, prior);
     if (items.table != nullptr) {
       return fold_in_users(own, *items.table, histories, objective, is_plain ? gram_of_items(own, *items.table) : gram,
                            items.trained_rows, prior);
