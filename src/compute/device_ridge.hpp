@@ -1,15 +1,21 @@
 // The regression of factors on side features (train/features/ridge.hpp) on a GPU. The map, which is the matrix of
 // regression coefficients, and all sums stay on the device.
 //
-// Maps and right sides have the same layout as on the host: by slice of 16 columns, then by feature. The `offset` of a
-// run is the backend's index of its first row. The methods queue their work without waiting for its results.
+// Maps have the same layout as on the host: by slice of 16 columns, then by feature. The rows of a run are those of
+// `RidgeProblem::by_row`, and its `offset` is the backend's index of the first. The methods queue their work without
+// waiting for its results.
 #pragma once
+
+#include <functional>
 
 #include "compute/device.hpp"
 
 namespace concerto {
 
-/// The inputs of the regression. The arrays are in host memory, and are copied to the device.
+/// Replaces an array in the backend's memory by its sum over the workers.
+using SumOverWorkers = std::function<void(std::span<float>)>;
+
+/// The inputs of the regression, for this worker's rows. The arrays are in host memory, and are copied to the device.
 struct RidgeProblem {
   static constexpr std::size_t kSliceWidth = 16;
   /// A slice of `kSliceWidth` columns has converged when each column's residual has fallen to this fraction of its
@@ -24,6 +30,7 @@ struct RidgeProblem {
   float ridge = 0.0F;
   float strength = 1.0F;  ///< The factor by which a prediction is multiplied to give the prior.
   Objective objective{};
+  bool has_first_row = true;  ///< Whether row 0 is that of the whole matrix, with which the map's penalty is counted.
 };
 
 class DeviceRidge {
@@ -32,10 +39,10 @@ class DeviceRidge {
 
   /// Returns the regression coefficients, which are initially zero.
   [[nodiscard]] virtual std::span<float> map() noexcept = 0;
-  /// Sets `right_side` to `scale` times the contribution of the rows in `runs` to the normal equations.
-  virtual void sum_right_side(const Buffer& table, std::span<const RowRun> runs, float scale,
-                              std::span<float> right_side) = 0;
-  virtual void fit(std::span<const float> right_side, std::uint32_t steps) = 0;
+  /// Fits the map to the rows of `table`, of which `runs` must cover all. Unless `sum` is empty, it is called
+  /// `steps` + 1 times, as in `Ridge::fit`.
+  virtual void fit(const Buffer& table, std::span<const RowRun> runs, std::uint32_t steps,
+                   const SumOverWorkers& sum) = 0;
   /// Returns the priors of the rows in `runs`, for `Device::solve_ranges`. They are valid until the next call.
   [[nodiscard]] virtual const Buffer& predict(const Buffer& table, std::span<const RowRun> runs) = 0;
   /// The device versions of `RowPriors::add_to_sums` and `RowPriors::penalty_change`. `change` is increased by the

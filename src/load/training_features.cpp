@@ -22,8 +22,8 @@ namespace {
 
 constexpr const char* kShrinkFeaturesAdvice = "remove rows or columns from the file";
 
-LoadedFeatures load_side_features(const Config& config, Side side, const Dataset& train, ThreadPool& pool,
-                                  const Log& log, const ColumnNames& detected, bool has_only_likes) {
+LoadedFeatures load_side_features(const Config& config, Side side, const Dataset& train, const Log& log,
+                                  const ColumnNames& detected, bool has_only_likes) {
   const bool of_users = side == Side::kUsers;
   const DataConfig& data = config.data;
   const char* const noun = of_users ? "user" : "item";
@@ -86,11 +86,9 @@ LoadedFeatures load_side_features(const Config& config, Side side, const Dataset
   loaded.encoding = learn_encoding(table, is_trained, options.roles, of_users || config.model.objective == "explicit");
   log_warnings(table, log);
   loaded.cold.features = encode_rows(table, loaded.encoding, cold);
-  RowFeatures features{encode_rows(table, loaded.encoding, trained), {}, has_only_likes};
+  loaded.trained = std::make_shared<const RowFeatures>(encode_rows(table, loaded.encoding, trained), has_only_likes);
   table = {};
   release_freed_memory();
-  features.by_feature = transpose(features.by_row.view(), pool);
-  loaded.trained = std::make_shared<const RowFeatures>(std::move(features));
   const std::string& id_column = loaded.encoding.id_column;
   const std::string columns = (id_column.empty() ? "" : quoted_name(id_column) + " (id), ") + describe(loaded.encoding);
   log.info(fmt::format("features of {} of the {} {}s, and of {} cold {}s: {}", matched, ids.used(), noun, cold.size(),
@@ -105,14 +103,18 @@ void TrainingFeatures::apply_to(TrainOptions& options) const {
     options.features[k] = sides[k].has_value() ? sides[k].value().trained : nullptr;
 }
 
-std::uint64_t TrainingFeatures::fitting_bytes(const TrainOptions& options) const {
+std::uint64_t TrainingFeatures::fitting_bytes(const TrainOptions& options, std::size_t sharing_workers) const {
+  // A team has three more vectors of the size of the map, and the buffers of their exchange.
+  const std::uint64_t maps = sharing_workers > 1 ? 7 : 2;
   std::uint64_t bytes = 0;
   for (const std::optional<LoadedFeatures>& side : sides) {
     if (!side) continue;
-    const std::uint64_t features = side->encoding.features();
-    const std::uint64_t rows = std::uint64_t{side->trained->by_row.rows} + side->cold.features.rows;
-    bytes += (2 * features + rows) *
+    const CompressedMatrix& all = side->trained->by_row;
+    const std::uint64_t rows = all.rows / sharing_workers + side->cold.features.rows;
+    bytes += (maps * all.column_count + rows) *
              (FactorTable::bytes({1, options.rank, options.objective.biases}) + sizeof(Ridge::Slice));
+    // The regression copies the features of its rows, and the model those of all rows.
+    bytes += kBytesOfFeatureValue * (all.rows + all.columns.size());
   }
   return bytes;
 }
@@ -135,8 +137,8 @@ std::function<void(std::uint64_t)> feature_memory_check(const std::string& path,
   };
 }
 
-TrainingFeatures load_features(const Config& config, const Dataset& train, ThreadPool& pool, const Log& log,
-                               const ColumnNames& detected, bool has_only_likes) {
+TrainingFeatures load_features(const Config& config, const Dataset& train, const Log& log, const ColumnNames& detected,
+                               bool has_only_likes) {
   TrainingFeatures features;
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const char* const noun = side == Side::kUsers ? "user" : "item";
@@ -149,7 +151,7 @@ TrainingFeatures load_features(const Config& config, const Dataset& train, Threa
     }
     try {
       features.sides[static_cast<std::size_t>(side)] =
-          load_side_features(config, side, train, pool, log, detected, has_only_likes);
+          load_side_features(config, side, train, log, detected, has_only_likes);
     } catch (const std::bad_alloc&) {
       throw Error(ErrorCode::kOutOfMemory, fmt::format("the features do not fit in memory; {}", kShrinkFeaturesAdvice),
                   path);

@@ -34,8 +34,9 @@ struct TrainingFeatures {
   [[nodiscard]] bool empty() const noexcept { return !sides[0] && !sides[1]; }
   /// Sets TrainOptions::features.
   void apply_to(TrainOptions& options) const;
-  /// Returns the peak memory in bytes for fitting the linear maps from features to factors.
-  [[nodiscard]] std::uint64_t fitting_bytes(const TrainOptions& options) const;
+  /// Returns the peak memory in bytes for fitting the linear maps from features to factors, on each of the workers that
+  /// share the rows.
+  [[nodiscard]] std::uint64_t fitting_bytes(const TrainOptions& options, std::size_t sharing_workers = 1) const;
   /// Returns a digest that is equal on workers whose files assign the same features to the same rows.
   [[nodiscard]] std::uint64_t digest(Side side) const;
 };
@@ -49,8 +50,7 @@ struct TrainingFeatures {
 /// Error{kBadInput} if a file cannot be used or has none of the ids of the training data, and Error{kOutOfMemory} if it
 /// is too large. `detected` holds the column names of the interaction file, if they are known. `has_only_likes` says
 /// that all interactions are positive.
-[[nodiscard]] TrainingFeatures load_features(const Config& config, const Dataset& train, ThreadPool& pool,
-                                             const Log& log, const ColumnNames& detected = {},
-                                             bool has_only_likes = false);
+[[nodiscard]] TrainingFeatures load_features(const Config& config, const Dataset& train, const Log& log,
+                                             const ColumnNames& detected = {}, bool has_only_likes = false);
 
 }  // namespace concerto

@@ -108,10 +108,8 @@ void check_features(Backend& backend, const SmallSweep& sweep, Recorder& recorde
   const std::array all{RowRange{0, shape.rows}};
   const std::array runs{RowRun{all[0]}};
   const Objective& objective = sweep.options.objective;
-  ThreadPool pool(1);
-  RowFeatures features{striped_matrix(shape.rows, 5, 3), {}};
-  features.by_feature = transpose(features.by_row.view(), pool);
-  Ridge ridge(std::make_shared<RowFeatures>(std::move(features)), std::vector(shape.rows, 2.0F), shape, 0.5, 1);
+  Ridge ridge(std::make_shared<RowFeatures>(striped_matrix(shape.rows, 5, 3)), {all[0]}, std::vector(shape.rows, 2.0F),
+              shape, 0.5, 1);
   const auto target = upload(backend, sweep.updated);
   const auto fixed = upload(backend, sweep.fixed);
   const auto ratings = backend.load_ratings(sweep.entries);
@@ -123,9 +121,7 @@ void check_features(Backend& backend, const SmallSweep& sweep, Recorder& recorde
   double penalty = 0.0;
   if (Device* const device = device_of(backend)) {
     on_device = ridge.copy_to(*device, 1.0F, objective);
-    const BackendFloats right_side = backend_floats(backend, ridge.right_side_floats());
-    on_device->sum_right_side(*target, runs, 1.0F, right_side.floats());
-    on_device->fit(right_side.floats(), kSteps);
+    on_device->fit(*target, runs, kSteps, {});
     // With an empty range of rows, this measures only the regularization penalty of the feature map.
     on_device->measure_penalty_change(*target, std::array{RowRun{}}, penalty);
     moved.device_prior = &on_device->predict(*target, runs);

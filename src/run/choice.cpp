@@ -519,7 +519,7 @@ SelectionReport choose_settings(Config& config, const LoadedData& loaded, Engine
       .visits = data.visits,
       .train_together = workers.train};
   const TrainingFeatures features =
-      is_automatic ? features_of_sample(loaded.features, loaded.train, data.train, engine.pool()) : TrainingFeatures();
+      is_automatic ? features_of_sample(loaded.features, loaded.train, data.train) : TrainingFeatures();
   const auto score = std::bind_front(score_candidate, std::cref(trials), std::cref(features),
                                      measure_data_shape(data.train, config.model, data.train.by_user().values), log);
   const auto tell = [&](const tune::TriedChange& choice) { log.info(describe(report.choices.emplace_back(choice))); };

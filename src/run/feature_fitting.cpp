@@ -18,7 +18,6 @@
 #include "recommend/cold_rows.hpp"
 #include "train/features/row_priors.hpp"
 #include "train/solvers/support.hpp"
-#include "train/spread_rows.hpp"
 
 namespace concerto {
 namespace {
@@ -40,20 +39,13 @@ void drop_cold_ids(EncodedRows& cold, const std::vector<std::string>& filtered, 
 }
 
 SideFeatures fit_side_features(const Model& model, Side side, const LoadedFeatures& loaded, const Dataset& train,
-                               const TrainOptions& options, ThreadPool& pool, const data::OwnUsers& own) {
+                               const TrainOptions& options, const data::OwnUsers& own) {
   const FactorTable& table = side == Side::kUsers ? model.users : model.items;
-  Ridge ridge(loaded.trained, regression_weights(train, side, *loaded.trained, options), table.shape(),
-              options.feature_regularization, pool.size());
-  if (table.is_partial()) {
-    std::vector<float> sums(ridge.right_side_floats());
-    for (const RowRange rows : batches_within(own.numbers.ranges(), table.shape()))
-      ridge.add_right_side(side == Side::kUsers ? model.read_users(rows) : copy_held_rows(table, rows), 0, rows, sums);
-    own.team.reduce(std::span(sums));
-    ridge.fit(sums, kFinalRidgeSteps);
-  } else {
-    ridge.fit(table, kFinalRidgeSteps);
-  }
-  FeatureMap map{loaded.encoding, std::move(ridge).take_coefficients()};
+  const std::unique_ptr<Ridge> ridge =
+      make_regression(train, side, loaded.trained, options, own.rows(table.rows()), own.team);
+  const RowReader& read = model.reader_of(side);
+  read ? ridge->fit(read, kFinalRidgeSteps) : ridge->fit(table, kFinalRidgeSteps);
+  FeatureMap map{loaded.encoding, std::move(*ridge).take_coefficients()};
   map.strength = takes_priors(options.solver) ? static_cast<float>(options.feature_strength) : 1.0F;
   SideFeatures features{std::make_shared<const FeatureMap>(std::move(map)), {}, table.rows()};
   // The features of users may be personal, so they are kept only if updates need them.
@@ -86,12 +78,10 @@ void set_feature_priors(const TrainingFeatures& features, TrainOptions& options)
   if (options.feature_strength > 0.0) features.apply_to(options);
 }
 
-TrainingFeatures features_of_sample(TrainingFeatures features, const Dataset& all, const Dataset& sample,
-                                    ThreadPool& pool) {
+TrainingFeatures features_of_sample(TrainingFeatures features, const Dataset& all, const Dataset& sample) {
   if (std::optional<LoadedFeatures>& users = features.sides[static_cast<std::size_t>(Side::kUsers)]) {
-    RowFeatures some{local_rows(users->trained->by_row.view(), std::array{RowRange{0, sample.users().size()}}), {}};
-    some.by_feature = transpose(some.by_row.view(), pool);
-    users->trained = std::make_shared<const RowFeatures>(std::move(some));
+    users->trained = std::make_shared<const RowFeatures>(
+        local_rows(users->trained->by_row.view(), std::array{RowRange{0, sample.users().size()}}));
     users->cold = {};
   }
   std::optional<LoadedFeatures>& items = features.sides[static_cast<std::size_t>(Side::kItems)];
@@ -103,8 +93,11 @@ TrainingFeatures features_of_sample(TrainingFeatures features, const Dataset& al
   return features;
 }
 
-void add_features(Model& model, const TrainingFeatures& features, const Dataset& train, const TrainOptions& options,
-                  ThreadPool& pool, const data::OwnUsers& own) {
+void add_features(Model& model, const TrainingFeatures& features, const Dataset& train, TrainOptions options,
+                  const ThreadPool& pool, const data::OwnUsers& own) {
+  options.threads = pool.size();
+  options.rank = model.items.rank();
+  options.objective.biases = model.objective.biases;
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const std::optional<LoadedFeatures>& loaded = features.for_side(side);
     if (!loaded) continue;
@@ -112,8 +105,7 @@ void add_features(Model& model, const TrainingFeatures& features, const Dataset&
     const data::OwnUsers rows = side == Side::kItems ? own_items(model, own.team)
                                 : model.read_users   ? own
                                                      : data::OwnUsers();
-    model.features[static_cast<std::size_t>(side)] =
-        fit_side_features(model, side, *loaded, train, options, pool, rows);
+    model.features[static_cast<std::size_t>(side)] = fit_side_features(model, side, *loaded, train, options, rows);
     add_cold_rows(model, side, loaded->cold, loaded->source, rows.numbers);
   }
 }
@@ -153,10 +145,10 @@ HeldOut with_cold_entries(const HeldOut& held_out, const Model& model, const dat
   return all;
 }
 
-void load_run_features(const Config& config, LoadedData& data, ThreadPool& pool, const Log& log) {
+void load_run_features(const Config& config, LoadedData& data, const Log& log) {
   const std::vector<float>& extremes = data.summary.extremes;
   data.features =
-      load_features(config, data.train, pool, log, data.read_as.columns, !extremes.empty() && extremes.front() > 0.0F);
+      load_features(config, data.train, log, data.read_as.columns, !extremes.empty() && extremes.front() > 0.0F);
   for (const Side side : {Side::kUsers, Side::kItems}) {
     std::optional<LoadedFeatures>& loaded = data.features.sides[static_cast<std::size_t>(side)];
     if (!loaded) continue;

@@ -16,12 +16,12 @@ namespace concerto {
 
 /// Loads `data.features`, and sets aside the held-out sets that cannot be evaluated during training. Throws
 /// Error{kBadInput} if that leaves early stopping without a validation set.
-void load_run_features(const Config& config, LoadedData& data, ThreadPool& pool, const Log& log);
+void load_run_features(const Config& config, LoadedData& data, const Log& log);
 
 /// Fits the feature maps, and adds the cold rows to `model`, which must have the rows and ids of `train`. The cold
 /// items of an implicit model still need `adjust_model()`.
-void add_features(Model& model, const TrainingFeatures& features, const Dataset& train, const TrainOptions& options,
-                  ThreadPool& pool, const data::OwnUsers& own = {});
+void add_features(Model& model, const TrainingFeatures& features, const Dataset& train, TrainOptions options,
+                  const ThreadPool& pool, const data::OwnUsers& own = {});
 
 /// Translates a held-out set from the row numbers of the training data to those of a model with cold rows.
 [[nodiscard]] HeldOut with_cold_entries(const HeldOut& held_out, const Model& model, const data::OwnUsers& own = {});
@@ -31,7 +31,6 @@ void set_feature_priors(const TrainingFeatures& features, TrainOptions& options)
 
 /// Returns the features for a `sample` that consists of the first users of `all`. Items that have features but no
 /// interactions in the sample become cold.
-[[nodiscard]] TrainingFeatures features_of_sample(TrainingFeatures features, const Dataset& all, const Dataset& sample,
-                                                  ThreadPool& pool);
+[[nodiscard]] TrainingFeatures features_of_sample(TrainingFeatures features, const Dataset& all, const Dataset& sample);
 
 }  // namespace concerto

@@ -137,8 +137,7 @@ class BudgetedTrials {
 SearchResult search_settings(const Config& given, LoadedData data, const SearchRequest& request, Engine& engine,
                              const Log& log) {
   const Dataset& train = data.train;
-  const TrainingFeatures& features = data.features =
-      load_features(given, train, engine.pool(), log, data.read_as.columns);
+  const TrainingFeatures& features = data.features = load_features(given, train, log, data.read_as.columns);
   Config config = given;
   if (config.model.needs_trials()) {
     config.evaluate.metrics = {request.metric.name};

@@ -187,7 +187,7 @@ void TrainingSetup::prepare_data(LoadedData& data, Engine& engine, const Log& lo
   require_plausible_ratings(config, data);
   require_something_to_learn(config, data);
   require_something_to_score(*this, data);
-  load_run_features(config, data, engine.pool(), log);
+  load_run_features(config, data, log);
   set_feature_priors(data.features, options);
 }
 

@@ -25,8 +25,9 @@ TrainingRun::TrainingRun(Backend& its_backend, const Dataset& its_data, const Sh
   check_options(options);
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const auto rows = [this, side]() -> const FactorTable& { return table(side).store.factors(); };
-    table(side).priors =
-        std::make_shared<RowPriors>(data, side, options, rows, std::span<const RowRange>(), [this] { advance(1); });
+    // A worker with mirrors names its rows later, in RowPriors::share.
+    const std::array lacking{RowRange{0, has_mirrors() ? lengths(side).rows : 0}};
+    table(side).priors = std::make_shared<RowPriors>(data, side, options, rows, lacking, [this] { advance(1); });
     priors(side).use_backend(backend, [&store = table(side).store] {
       return RowPriors::BackendRows{store.buffer(), store.local_indices()};
     });

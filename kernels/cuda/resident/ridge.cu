@@ -136,8 +136,8 @@ struct SliceVectors {
   RowIndex features;
   float ridge;
   const float* inverse_diagonal;
-  /// The product of the normal matrix G^T W G with `map` in step 0, and with `direction` in later steps.
-  const float* image;
+  /// G^T W (G map - X) for the factors X in step 0, and G^T W G direction in later steps.
+  float* image;
   float* map;
   float* residual;
   float* direction;
@@ -145,8 +145,7 @@ struct SliceVectors {
 
 /// Takes a conjugate gradient step, with one thread block per column. Step 0 only computes the initial residual and
 /// direction. `norms` holds the squared residual norm for each step and column.
-__global__ void __launch_bounds__(1024)
-    advance_map(SliceVectors v, const float* right_side, std::uint32_t step, float* norms) {
+__global__ void __launch_bounds__(1024) advance_map(SliceVectors v, std::uint32_t step, float* norms) {
   constexpr auto kEnough = static_cast<float>(RidgeProblem::kTolerance * RidgeProblem::kTolerance);
   const auto ratio = [](float above, float below) { return below > 1e-30F ? above / below : 0.0F; };
   float* const now = norms + std::size_t{step} * kSlice;
@@ -164,7 +163,7 @@ __global__ void __launch_bounds__(1024)
   }
   const float next = v.sum([&](std::uint64_t at, std::uint64_t feature) {
     if (step == 0) {
-      v.residual[at] = right_side[at] - v.image[at] - v.ridge * v.map[at];
+      v.residual[at] = -v.image[at] - v.ridge * v.map[at];
       v.direction[at] = 0.0F;
     } else {
       v.map[at] += length * v.direction[at];
@@ -195,6 +194,7 @@ class CudaRidge final : public DeviceRidge {
         strength_(problem.strength),
         penalty_(static_cast<float>(strength_ * problem.objective.regularization)),
         bias_penalty_(static_cast<float>(strength_ * problem.objective.bias_regularization)),
+        has_first_row_(problem.has_first_row),
         by_row_(backend.load_ratings(problem.by_row)),
         by_feature_(backend.load_ratings(problem.by_feature)),
         weights_(pool_, stream_, problem.weights, kRegression),
@@ -204,24 +204,20 @@ class CudaRidge final : public DeviceRidge {
 
   [[nodiscard]] std::span<float> map() noexcept override { return {map_.data(), map_.size()}; }
 
-  void sum_right_side(const Buffer& table, std::span<const RowRun> runs, float scale,
-                      std::span<float> right_side) override {
-    for (unsigned slice = 0; slice < slices_; ++slice) {
-      multiply(runs, nullptr, column_slice<const float>(buffer_as<TableBuffer>(&table), slice, scale),
-               right_side.data() + slice * floats_);
-    }
-  }
-
-  void fit(std::span<const float> right_side, std::uint32_t steps) override {
-    const RowRun all{{0, shape_.rows}, 0};
-    DeviceArray<float> norms(pool_, (steps + std::size_t{1}) * kSlice, kRegression);
-    for (unsigned slice = 0; slice < slices_; ++slice) {
-      const SliceVectors v = cg_vectors(slice, ridge_);
-      fill_zero(stream_, norms.data(), norms.bytes());
-      for (std::uint32_t step = 0; step <= steps; ++step) {
-        multiply({&all, 1}, step == 0 ? v.map : v.direction, {}, vectors_.data());
-        launch(stream_, "advance_map", advance_map, block_per_column(), v, right_side.data() + slice * floats_, step,
-               norms.data());
+  void fit(const Buffer& table, std::span<const RowRun> runs, std::uint32_t steps, const SumOverWorkers& sum) override {
+    const std::size_t norms_of_slice = (steps + std::size_t{1}) * kSlice;
+    DeviceArray<float> norms(pool_, slices_ * norms_of_slice, kRegression);
+    fill_zero(stream_, norms.data(), norms.bytes());
+    for (std::uint32_t step = 0; step <= steps; ++step) {
+      for (unsigned slice = 0; slice < slices_; ++slice) {
+        const SliceVectors v = cg_vectors(slice, ridge_);
+        const auto factors = column_slice<const float>(buffer_as<TableBuffer>(&table), slice, -1.0F);
+        multiply(runs, step == 0 ? v.map : v.direction, step == 0 ? factors : decltype(factors)(), v.image);
+      }
+      if (sum) sum({vectors_.data(), map_.size()});
+      for (unsigned slice = 0; slice < slices_; ++slice) {
+        launch(stream_, "advance_map", advance_map, block_per_column(), cg_vectors(slice, ridge_), step,
+               norms.data() + slice * norms_of_slice);
       }
     }
   }
@@ -256,7 +252,7 @@ class CudaRidge final : public DeviceRidge {
 
   /// A row x with the weight w and the prior p changes the penalty by w p.(p / s - 2 x), where s is the strength. The
   /// priors are s G B, for the features G and the coefficients B. The sum over all rows X is therefore computed without
-  /// forming the priors, as s B.G^T W (G B - 2 X). The ridge penalty of B is added if `runs` begins at row 0.
+  /// forming the priors, as s B.G^T W (G B - 2 X). The ridge penalty of B is added if `runs` has the matrix's row 0.
   void measure_penalty_change(const Buffer& table, std::span<const RowRun> runs, double& change) override {
     auto* const sums =
         backend_.results().reserve<float>(std::size_t{slices_} * kSlice, [this, &change](std::span<const float> all) {
@@ -264,8 +260,9 @@ class CudaRidge final : public DeviceRidge {
             change += static_cast<double>(all[c]) * (c < shape_.rank ? penalty_ : bias_penalty_);
         });
     for (unsigned slice = 0; slice < slices_; ++slice) {
-      const SliceVectors v = cg_vectors(slice, !runs.empty() && runs.front().rows.begin == 0 ? ridge_ : 0.0F);
-      multiply(runs, v.map, column_slice<const float>(buffer_as<TableBuffer>(&table), slice, -2.0F), vectors_.data());
+      const SliceVectors v =
+          cg_vectors(slice, has_first_row_ && !runs.empty() && runs.front().rows.begin == 0 ? ridge_ : 0.0F);
+      multiply(runs, v.map, column_slice<const float>(buffer_as<TableBuffer>(&table), slice, -2.0F), v.image);
       launch(stream_, "measure_map", measure_map, block_per_column(), v, sums + std::size_t{slice} * kSlice);
     }
   }
@@ -276,13 +273,14 @@ class CudaRidge final : public DeviceRidge {
     return {table.master.data(), table.biases.data(), table.stride, 1, shape_.rank, slice * kSlice, scale, scale};
   }
   [[nodiscard]] SliceVectors cg_vectors(unsigned slice, float ridge) {
+    float* const image = vectors_.data() + slice * floats_;
     return {features_,
             ridge,
             inverse_diagonal_.data(),
-            vectors_.data(),
+            image,
             map_.data() + slice * floats_,
-            vectors_.data() + floats_,
-            vectors_.data() + 2 * floats_};
+            image + map_.size(),
+            image + 2 * map_.size()};
   }
   [[nodiscard]] LaunchShape block_per_column() const {
     return {.grid_x = kSlice,
@@ -327,14 +325,15 @@ class CudaRidge final : public DeviceRidge {
   float strength_;
   float penalty_;  ///< The regularization coefficient times `strength_`. `bias_penalty_` is scaled in the same way.
   float bias_penalty_;
+  bool has_first_row_;
   std::unique_ptr<Buffer> by_row_;
   std::unique_ptr<Buffer> by_feature_;
   FeatureMatrix rows_{buffer_as<RatingsBuffer>(by_row_.get())};
   DeviceArray<float> weights_;
   DeviceArray<float> inverse_diagonal_;
   DeviceArray<float> map_ = DeviceArray<float>(pool_, (slices_ * floats_), kRegression);
-  /// The storage for `SliceVectors::image`, `residual` and `direction`.
-  DeviceArray<float> vectors_{pool_, 3 * floats_, kRegression};
+  /// The storage for `SliceVectors::image`, `residual` and `direction`, each for all slices.
+  DeviceArray<float> vectors_{pool_, 3 * map_.size(), kRegression};
   std::unique_ptr<TableBuffer> priors_;
 };
 

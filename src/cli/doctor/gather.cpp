@@ -183,7 +183,7 @@ void predict_needs(const Config& config, Rank ranks, Facts& facts, std::optional
   const std::uint64_t before = resident_bytes();
   LoadedData data = Loader{with_data_defaults(config).data, rules, {limit}, &pool, {}, {}, LoaderRole::kWorker}.load();
   const std::uint64_t with_interactions = resident_bytes();
-  data.features = load_features(config, data.train, pool, {}, data.read_as.columns);
+  data.features = load_features(config, data.train, {}, data.read_as.columns);
   const std::uint64_t side_data = std::max(resident_bytes(), with_interactions) - with_interactions;
   data.train.drop_pages();
   const std::uint64_t held = std::max(resident_bytes(), before) - before;

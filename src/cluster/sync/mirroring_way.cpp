@@ -169,9 +169,6 @@ class MirroringWay final : public ShardedWay {
   [[nodiscard]] std::size_t gram_floats() const {
     return run_.objective.needs_gram() ? SystemLayout{run_.options.rank, false}.gram_floats() : 0;
   }
-  [[nodiscard]] std::size_t total_floats() const {
-    return gram_floats() + (run_.fits_priors() ? run_.priors(side_).sum_floats() : 0);
-  }
 
   [[nodiscard]] const RowStore* all_items() override {
     if (!run_.has_mirrors()) return nullptr;
@@ -263,7 +260,10 @@ void MirroringWay::add_mirrors(Side side, RowSet named) {
 void MirroringWay::connect() {
   const Side other = other_side(run_.sharding.home);
   if (run_.has_mirrors()) {
-    for (const Side side : kSides) mirrors(side).connect(team(), dealt(side).shards, dealt(side).rounds);
+    for (const Side side : kSides) {
+      mirrors(side).connect(team(), dealt(side).shards, dealt(side).rounds);
+      run_.priors(side).share(run_.table(side).own, team(), [this](std::span<float> values) { sum_now(values); });
+    }
     for (const Side side : kSides) {
       const auto has_rows = [&](std::uint32_t round) { return route_of(side, round).sent.size() > 0; };
       dealt(side).exchanges = team().any(std::ranges::any_of(std::views::iota(0U, dealt(side).rounds), has_rows));
@@ -328,6 +328,7 @@ void MirroringWay::open_sweep(Side side) {
   }
   TrainedTable& fixed = run_.other(side);
   if (uses_owners_parts()) {
+    if (run_.fits_priors()) run_.priors(side).fit(run_.epoch);
     std::any* const ahead = run_.device != nullptr ? &fixed.ahead : nullptr;
     sampled_ = run_.solver()->sampled_rows(whole_fixed_side(run_.data, other_side(side), fixed.store.buffer(), ahead),
                                            run_.epoch);
@@ -336,7 +337,7 @@ void MirroringWay::open_sweep(Side side) {
     pool_ = RowStore::zeros(run_.backend, {static_cast<RowIndex>(sampled_.rows.size()), run_.options.rank, false});
     to_pool_ = route_to_all(fixed.store, *fixed.shards, run_.sharding, sampled_.rows, pool_);
   }
-  rounds_ = plan_rounds({.has_totals = uses_owners_parts() && total_floats() > 0,
+  rounds_ = plan_rounds({.has_totals = uses_owners_parts() && gram_floats() > 0,
                          .has_samples = sampled_.draw != nullptr,
                          .row_rounds = mine.rounds,
                          .sends_rows = mine.exchanges,
@@ -357,13 +358,11 @@ void MirroringWay::begin_solving() {
     sweep_ = run_.begin_sweep(side_);
     return;
   }
-  if (total_floats() > gram_floats())
-    run_.priors(side_).fit_to_sums(totals_.floats().subspan(gram_floats()), run_.epoch);
   if (sampled_.draw) samples_ = sampled_.draw(run_.backend, pool_.buffer());
   if (!has_wide_rows(side_)) return;
   const TrainedTable& home = run_.home();
   FixedSide own = whole_fixed_side(run_.data, run_.sharding.home, home.store.buffer());
-  own.gram = totals_.floats().first(gram_floats());
+  own.gram = totals_.floats();
   NegativeSamples owned;
   if (samples_) {
     owned = {samples_->anchors, select_entries(samples_->lists.view(), home.entries.rows, [&](RowIndex, RowIndex k) {
@@ -381,7 +380,7 @@ std::unique_ptr<RowSweep> MirroringWay::begin_rows(std::uint32_t round) {
   const Side side = other_side(side_);
   RowStore& table = copies_of(side);
   FixedSide fixed = whole_fixed_side(run_.data, side, table.buffer());
-  fixed.gram = totals_.floats().first(gram_floats());
+  fixed.gram = totals_.floats();
   if (!samples_) return run_.solver()->begin_sweep(run_.backend, fixed, run_.epoch);
   std::vector<RowIndex> slots = sampled_.rows;
   if (run_.has_mirrors()) {
@@ -446,7 +445,7 @@ RoundShape MirroringWay::shape_of(std::uint32_t index) const {
   if (round.kind == RoundKind::kSamples) return to_pool_.shape;
   if (round.kind == RoundKind::kTotals) {
     const Rank workers = run_.sharding.ranks;
-    return {std::vector(workers, RowRange{0, 1}), back_to_back(std::vector<RowIndex>(workers, 1)), total_floats()};
+    return {std::vector(workers, RowRange{0, 1}), back_to_back(std::vector<RowIndex>(workers, 1)), gram_floats()};
   }
   if (round.kind != RoundKind::kRows) return wide_.value().shape_of(round);
   RoundShape shape = route_of(side_, round.block).shape;
@@ -460,10 +459,7 @@ void MirroringWay::compute(const StepId& step, std::span<float> outgoing) {
   TrainedTable& fixed = run_.other(side_);
   if (round.kind == RoundKind::kSamples) return fixed.store.pack_listed(to_pool_.sent.rows(), outgoing.data());
   if (round.kind == RoundKind::kTotals) {
-    run_.priors(side_).compute_right_side(moved.own, outgoing.subspan(gram_floats()));
-    if (gram_floats() == 0) return;
-    if (run_.device != nullptr)
-      return fixed.own_gram.value().sum_on_device(fixed.store.buffer(), outgoing.first(gram_floats()));
+    if (run_.device != nullptr) return fixed.own_gram.value().sum_on_device(fixed.store.buffer(), outgoing);
     return void(std::ranges::copy(fixed.gram_of_own(), outgoing.begin()));
   }
   begin_solving();
@@ -481,7 +477,7 @@ void MirroringWay::take_up(const StepId& step, std::span<float> incoming) {
   const SweepRound& round = rounds_[step.round];
   TrainedTable& moved = run_.table(side_);
   if (round.kind == RoundKind::kSamples) return pool_.unpack_listed(incoming.data(), to_pool_.received.rows());
-  if (round.kind == RoundKind::kTotals) return add_in_order(run_.backend, incoming, totals_.resize(total_floats()));
+  if (round.kind == RoundKind::kTotals) return add_in_order(run_.backend, incoming, totals_.resize(gram_floats()));
   if (round.kind != RoundKind::kRows) {
     wide_.value().take_up(round, incoming);
     for (const RowRange rows : step.round + 1 == rounds_.size() ? moved.own : std::vector<RowRange>())

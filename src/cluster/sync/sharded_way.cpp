@@ -66,6 +66,24 @@ std::span<const float> ShardedWay::move_now(const RowRoute& route, const RowStor
   return buffer.acquire();
 }
 
+void ShardedWay::sum_now(std::span<float> values) {
+  const auto exchange = [&](const RoundShape& shape, std::span<const float> given, std::span<float> total) {
+    Transfer& buffer = transfers_.front();
+    add_in_order(run_.backend, given, buffer.lay_out(shape, run_.is_in_place()));
+    buffer.release();
+    link_.exchange(buffer);
+    add_in_order(run_.backend, buffer.acquire(), total);
+  };
+  const Rank workers = run_.sharding.ranks;
+  std::vector<RowRange> parts;
+  for (data::Share part{0, workers}; part.index < workers; ++part.index)
+    parts.push_back({static_cast<RowIndex>(part.begin(values.size())), static_cast<RowIndex>(part.end(values.size()))});
+  const RowRange own = parts[run_.sharding.rank];
+  const std::span<float> own_values = values.subspan(own.begin, own.size());
+  exchange({parts, back_to_back(std::vector(workers, own.size()))}, values, own_values);
+  exchange({std::vector(workers, RowRange{0, own.size()}), parts}, own_values, values);
+}
+
 RowStore ShardedWay::fetch_items(RowRange rows) {
   const RowStore& own = run_.items.store;
   RowStore batch = RowStore::zeros(run_.backend, {rows.size(), run_.options.rank, run_.objective.biases});

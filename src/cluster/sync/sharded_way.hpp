@@ -63,6 +63,9 @@ class ShardedWay : public TrainingStrategy {
 
   /// Moves rows outside the rounds of a sweep, and returns them in packed form. All workers call this together.
   std::span<const float> move_now(const RowRoute& route, const RowStore& source);
+  /// Replaces an array in the backend's memory by its sum over the workers, in two exchanges outside the rounds of a
+  /// sweep. Each worker adds up one part, so it sends about twice the array. All workers call this together.
+  void sum_now(std::span<float> values);
   [[nodiscard]] const data::Team& team() const noexcept { return link_.team; }
 
   std::vector<SweepRound> rounds_;

@@ -18,7 +18,7 @@ namespace concerto {
 inline constexpr std::uint32_t kRoundsInFlight = 3;
 
 enum class RoundKind : std::uint8_t {
-  kTotals,       ///< The owners' parts of the fixed side's Gram matrix, and of the regression on side features.
+  kTotals,       ///< The owners' parts of the fixed side's Gram matrix.
   kSamples,      ///< The rows from which the solver samples negatives.
   kRows,         ///< Narrow rows are solved. They go to their mirrors, or the mirrors that they need are fetched.
   kPartialSums,  ///< Sums for a tile of wide rows go to the owners.

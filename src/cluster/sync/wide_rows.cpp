@@ -115,7 +115,7 @@ void WideRows::connect(const data::Team& team, RowStore* copies, const std::func
     for (RowIndex& row : sent) row = static_cast<RowIndex>(std::ranges::lower_bound(own, row) - own.begin());
     tile.places = {run_.backend, std::move(sent)};
     tile.own = owners.list(own);
-    tile.numbers = {run_.backend, own};
+    tile.numbers = {run_.backend, run_.priors(side_).places_of(own)};
     if (copies == nullptr) continue;
     std::vector<RowIndex> slots = rows_of(tile, {0, tile.rows.size()});
     std::ranges::transform(slots, slots.begin(), slot_of);

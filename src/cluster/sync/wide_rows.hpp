@@ -54,7 +54,7 @@ class WideRows {
     RowRoute from_owners;          ///< Its parts are also those of `places`, and of the results.
     RowList places;                ///< For each row that `from_owners` sends, its place in the own slice.
     RowList own;                   ///< The own slice, in the owners' matrix.
-    RowList numbers;               ///< The same by the rows' numbers.
+    RowList numbers;               ///< The same as `RowPriors::add_to_sums` takes them.
     RowList copies;                ///< The whole tile, in `copies_`.
   };
   /// The state of a tile from its first pass to its last.

@@ -2,7 +2,10 @@
 //
 // It runs conjugate gradient with a diagonal preconditioner, starting from the previous solution. A step takes two
 // passes over the features for each slice of 16 columns, and never forms a features x features matrix. Besides B, it
-// needs three arrays as wide as one slice. Results do not depend on the number of threads.
+// needs four arrays as wide as one slice. Results do not depend on the number of threads.
+//
+// The workers of a team each pass over their own rows, and each step adds up one array of the size of B over the team.
+// They therefore advance all slices together, and need three arrays of that size.
 #pragma once
 
 #include <array>
@@ -15,15 +18,16 @@
 #include "concerto/data/ratings.hpp"
 #include "concerto/model/factors.hpp"
 
+#include "base/team.hpp"
 #include "base/thread_pool.hpp"
 #include "compute/device_ridge.hpp"
+#include "data/local_rows.hpp"
 
 namespace concerto {
 
-/// The encoded features of all rows of a side, in CSR and CSC form. Rows without interactions have no features.
+/// The encoded features of all rows of a side. Rows without interactions have no features.
 struct RowFeatures {
   CompressedMatrix by_row;
-  CompressedMatrix by_feature;
   /// True if all interactions are known to be positive, so a row's length equals its count of positives.
   bool has_only_positives = false;
 };
@@ -35,21 +39,21 @@ class Ridge {
     std::array<float, kWidth> at{};
   };
 
-  /// `shape` is the shape of the factor matrix, whose bias counts as one more column. The ridge coefficient is
-  /// `regularization` times the mean of the positive `weights`. `on_pass` is called after each pass over the features.
-  Ridge(std::shared_ptr<const RowFeatures> features, std::vector<float> weights, const TableShape& shape,
-        double regularization, unsigned threads, std::function<void()> on_pass = {});
+  /// Regresses the rows `own`, which have the `weights`, together with those of the other members of `team`. All
+  /// members call this and `fit` together. `shape` is the shape of the factor matrix, whose bias counts as one more
+  /// column. The ridge coefficient is `regularization` times the mean of the positive weights. `on_pass` is called
+  /// after each pass over the features.
+  Ridge(std::shared_ptr<const RowFeatures> features, std::vector<RowRange> own, std::vector<float> weights,
+        const TableShape& shape, double regularization, unsigned threads, data::Team team = {},
+        std::function<void()> on_pass = {});
 
-  /// Takes up to `steps` conjugate gradient steps, with `rows` as the regression targets.
-  void fit(const FactorTable& rows, std::uint32_t steps) { fit(&rows, {}, steps); }
-  /// Takes up to `steps` conjugate gradient steps for a precomputed right side, to which `add_right_side` has added all
-  /// rows.
-  void fit(std::span<const float> right_side, std::uint32_t steps) { fit(nullptr, right_side, steps); }
-  [[nodiscard]] std::size_t right_side_floats() const noexcept;
-  /// Adds the contribution of `rows` to `right_side`. Their factors are in `table`, starting at row `place`.
-  void add_right_side(const FactorTable& table, RowIndex place, RowRange rows, std::span<float> right_side);
+  /// Takes up to `steps` conjugate gradient steps, with `rows` as the regression targets. If `sum` is set, it takes the
+  /// place of the team's sums, and is called `steps` + 1 times even after convergence, because GPUs do the same.
+  void fit(const FactorTable& rows, std::uint32_t steps, const SumOverWorkers& sum = {}) { fit(&rows, {}, steps, sum); }
+  /// Fits to targets that are read on demand. Each row is read once.
+  void fit(const RowReader& read, std::uint32_t steps);
 
-  /// Writes scale * B g for `rows` into `table`, starting at row `place`.
+  /// Writes scale * B g for `rows`, which need not be own ones, into `table`, starting at row `place`.
   void predict(RowRange rows, FactorTable& table, RowIndex place, float scale);
   /// Returns a copy of this regression on a GPU, with B set to zero.
   [[nodiscard]] std::unique_ptr<DeviceRidge> copy_to(Device& device, float strength, const Objective& objective) const;
@@ -58,7 +62,9 @@ class Ridge {
   /// Returns B with a row for each feature, and frees this object's copy of it.
   [[nodiscard]] FactorTable take_coefficients() &&;
 
-  [[nodiscard]] std::span<const float> weights() const noexcept { return weights_; }
+  /// Numbers the own rows, as the copy on a GPU knows them.
+  [[nodiscard]] const LocalRows& numbers() const noexcept { return numbers_; }
+  [[nodiscard]] float weight(RowIndex row) const noexcept { return weights_[numbers_.local(row)]; }
   /// Returns ridge * |B|^2, with the bias column weighted by `of_biases` and the other columns by `of_factors`.
   [[nodiscard]] double penalty(double of_factors, double of_biases) const;
 
@@ -66,8 +72,12 @@ class Ridge {
   using Slices = std::vector<Slice>;
   using Sums = std::array<double, kWidth>;
 
-  void fit(const FactorTable* rows, std::span<const float> right_side, std::uint32_t steps);
-  void run_conjugate_gradient(Slices& map, Slices& residual, Slices& direction, Slices& of_rows, std::uint32_t steps);
+  struct Search;
+
+  /// Either `rows` has the targets, or `images` has the product of all slices with -G^T W.
+  void fit(const FactorTable* rows, Slices images, std::uint32_t steps, const SumOverWorkers& sum);
+  Sums multiply_rows(const Slices& vectors, const FactorTable* targets, std::size_t slice, Slices& of_rows);
+  void advance(Search& search, std::span<const Slice> image, Slices& map, std::uint32_t step);
   /// Calls `visit(row, product, sums)` for each of `rows` of `matrix * vectors`, and returns the total that the calls
   /// add to `sums`.
   template <class Visit>
@@ -76,6 +86,10 @@ class Ridge {
   Sums sum_over(RowRange rows, std::size_t grain, const Visit& visit);
 
   std::shared_ptr<const RowFeatures> features_;
+  data::Team team_;
+  LocalRows numbers_;
+  SharedRows by_row_;  ///< The features of the own rows.
+  CompressedMatrix by_feature_;
   std::vector<float> weights_;
   TableShape shape_;
   float ridge_ = 0.0F;

@@ -6,12 +6,13 @@
 #include <numeric>
 #include <utility>
 
-#include "base/system/processors.hpp"
 #include "data/partition.hpp"
 #include "train/backend_arrays.hpp"
 #include "train/metrics/item_penalty.hpp"
 #include "train/solvers/squared/summed_solve.hpp"
 #include "train/solvers/support.hpp"
+#include "train/spread_rows.hpp"
+#include "train/start.hpp"
 
 namespace concerto {
 namespace {
@@ -22,33 +23,36 @@ constexpr std::uint64_t kLargePriorBytes = std::uint64_t{64} << 20U;
 
 }  // namespace
 
-std::vector<float> regression_weights(const Dataset& data, Side side, const RowFeatures& features,
-                                      const TrainOptions& options) {
-  const RowRange read{0, features.has_only_positives ? 0 : data.lengths(side).rows};
+std::unique_ptr<Ridge> make_regression(const Dataset& data, Side side, std::shared_ptr<const RowFeatures> features,
+                                       const TrainOptions& options, const std::vector<RowRange>& own,
+                                       const data::Team& team, std::function<void()> on_pass) {
   const RowIndex others = data.lengths(other_side(side)).rows;
+  const bool has_penalty = options.solver == SolverKind::kAls || options.solver == SolverKind::kSubspace;
   Objective unit = options.objective;
   unit.regularization = 1.0;
+  const std::vector<EntryIndex> counts = counted_entries(
+      data, options.objective, std::span(own).first(features->has_only_positives ? 0 : own.size()), side);
   std::vector<float> weights;
-  for (const EntryIndex count : counted_entries(data, options.objective, {&read, 1}, side)) {
-    const auto n = static_cast<double>(count);
-    const bool has_penalty = options.solver == SolverKind::kAls || options.solver == SolverKind::kSubspace;
-    weights.push_back(count == 0 ? 0.0F : static_cast<float>(has_penalty ? unit.penalty(n, others) : std::sqrt(n)));
+  for (const RowIndex row : list_rows(own)) {
+    const auto n = static_cast<double>(counts[row]);
+    weights.push_back(n == 0.0 ? 0.0F : static_cast<float>(has_penalty ? unit.penalty(n, others) : std::sqrt(n)));
   }
-  return weights;
+  return std::make_unique<Ridge>(std::move(features), own, std::move(weights),
+                                 TableShape{data.lengths(side).rows, options.rank, options.objective.biases},
+                                 options.feature_regularization, threads_of(options), team, std::move(on_pass));
 }
 
 std::uint64_t priors_device_bytes(const TrainOptions& options, RowIndex users, RowIndex items) {
-  // Arrays of the size of the coefficient matrix: that matrix, the right side, copies of both, and a job's exchange
-  // buffers.
-  constexpr std::uint64_t kMaps = 6;
+  // Arrays of the size of the coefficient matrix: that matrix, a copy, three vectors, and a job's exchange buffers.
+  constexpr std::uint64_t kMaps = 7;
   const std::uint64_t row_bytes = FactorTable::bytes({1, options.rank + (options.objective.biases ? 1 : 0), false});
   std::uint64_t bytes = 0;
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const auto& features = options.features[static_cast<std::size_t>(side)];
     if (!features || !takes_priors(options.solver) || options.feature_strength == 0.0) continue;
     const CompressedMatrix& matrix = features->by_row;
-    bytes += (side == Side::kUsers ? users : items) * row_bytes + 17 * matrix.columns.size() +
-             matrix.rows * (sizeof(Ridge::Slice) + 12) +
+    const std::uint64_t feature_bytes = 17 * matrix.columns.size() / matrix.rows + sizeof(Ridge::Slice) + 13;
+    bytes += (side == Side::kUsers ? users : items) * (row_bytes + feature_bytes) +
              matrix.column_count * kMaps * (row_bytes + sizeof(Ridge::Slice));
   }
   return bytes;
@@ -62,10 +66,21 @@ RowPriors::RowPriors(const Dataset& data, Side side, const TrainOptions& options
       rows_(std::move(rows)) {
   const auto& features = options.features[static_cast<std::size_t>(side)];
   if (!features || !takes_priors(options.solver)) return;
-  std::vector<float> weights = regression_weights(data, side, *features, options);
-  for (const RowRange range : lost) std::ranges::fill(std::span(weights).subspan(range.begin, range.size()), 0.0F);
-  ridge_ = std::make_unique<Ridge>(features, std::move(weights), shape_, options.feature_regularization,
-                                   options.threads > 0 ? options.threads : default_threads(), std::move(on_pass));
+  make_ridge_ = [=, &data](const std::vector<RowRange>& own, const data::Team& team) {
+    return make_regression(data, side, features, options, own, team, on_pass);
+  };
+  ridge_ = make_ridge_(rows_without(std::vector{RowRange{0, shape_.rows}}, lost), {});
+}
+
+void RowPriors::share(const std::vector<RowRange>& own, const data::Team& team, SumOverWorkers sum) {
+  if (!ridge_) return;
+  const bool was_fitted = team.any(is_fitted_);
+  ridge_ = make_ridge_(own, team);
+  on_device_.reset();
+  sum_ = team.size() > 1 ? std::move(sum) : nullptr;
+  begin_fit(0);
+  is_fitted_ = false;
+  if (was_fitted) fit();
 }
 
 std::uint32_t RowPriors::begin_fit(std::uint32_t epoch) {
@@ -90,13 +105,15 @@ DeviceRidge& RowPriors::device_ridge() {
 
 std::vector<RowRun> RowPriors::to_row_runs(std::span<const RowRange> ranges) const {
   std::vector<RowRun> runs;
-  for (const RowRange rows : ranges) runs.push_back({rows, backend_rows_().numbers.local(rows).begin});
+  for (const RowRange rows : ranges)
+    runs.push_back({ridge_->numbers().local(rows), backend_rows_().numbers.local(rows).begin});
   return runs;
 }
 
 std::function<void()> RowPriors::save_coefficients() {
   if (gpu_ == nullptr) return [] {};
-  const std::shared_ptr<DeviceMemory> copy = device_of(*gpu_)->allocate(sum_floats(), "the map of the features");
+  const std::shared_ptr<DeviceMemory> copy =
+      device_of(*gpu_)->allocate(device_ridge().map().size(), "the map of the features");
   add_in_order(*gpu_, device_ridge().map(), copy->floats());
   return [this, copy, was_fitted = is_fitted_] {
     add_in_order(*gpu_, copy->floats(), device_ridge().map());
@@ -105,23 +122,10 @@ std::function<void()> RowPriors::save_coefficients() {
   };
 }
 
-void RowPriors::fit_to_sums(std::span<const float> sums, std::uint32_t epoch) {
-  gpu_ != nullptr ? device_ridge().fit(sums, begin_fit(epoch)) : ridge_->fit(sums, begin_fit(epoch));
-}
-
 void RowPriors::fit(std::uint32_t epoch) {
   if (!ridge_) return;
-  if (gpu_ == nullptr) return ridge_->fit(rows_(), begin_fit(epoch));
-  BackendFloats sums(*gpu_, "the sums of the features");
-  compute_right_side(rows_within(backend_rows_().numbers.ranges(), {0, shape_.rows}), sums.resize(sum_floats()));
-  fit_to_sums(sums.floats(), epoch);
-}
-
-void RowPriors::compute_right_side(std::span<const RowRange> own, std::span<float> sums) {
-  if (sums.empty()) return;
-  if (gpu_ != nullptr) return device_ridge().sum_right_side(backend_rows_().table, to_row_runs(own), 1.0F, sums);
-  std::ranges::fill(sums, 0.0F);
-  for (const RowRange range : own) ridge_->add_right_side(rows_(), range.begin, range, sums);
+  if (gpu_ == nullptr) return ridge_->fit(rows_(), begin_fit(epoch), sum_);
+  device_ridge().fit(backend_rows_().table, to_row_runs(ridge_->numbers().ranges()), begin_fit(epoch), sum_);
 }
 
 void RowPriors::attach_to(MovedSide& moved, const std::vector<RowRange>& own, const LocalRows& numbers) {
@@ -163,14 +167,21 @@ std::optional<FactorTable> RowPriors::priors_of(std::span<const RowIndex> rows) 
   return priors;
 }
 
-void RowPriors::add_to_sums(std::span<const RowIndex> rows, std::span<float> sums, std::size_t floats,
+std::vector<RowIndex> RowPriors::places_of(std::vector<RowIndex> rows) const {
+  for (RowIndex& row : rows) row = ridge_ ? ridge_->numbers().local(row) : row;
+  return rows;
+}
+
+void RowPriors::add_to_sums(std::span<const RowIndex> places, std::span<float> sums, std::size_t floats,
                             std::size_t right) {
   if (!ridge_) return;
-  if (gpu_ != nullptr) return device_ridge().add_to_sums(rows, sums, floats, right);
+  if (gpu_ != nullptr) return device_ridge().add_to_sums(places, sums, floats, right);
+  std::vector<RowIndex> rows;
+  for (const RowIndex place : places) rows.push_back(ridge_->numbers().global(place));
   const FactorTable priors = priors_of(rows).value();
   for (RowIndex k = 0; k < rows.size(); ++k) {
     const std::span<float> own = sums.subspan(k * floats, floats);
-    const double weight = ridge_->weights()[rows[k]];
+    const double weight = ridge_->weight(rows[k]);
     add_prior(priors, k, weight * objective_.regularization, weight * objective_.bias_regularization,
               own.subspan(right), own.back());
   }
@@ -195,8 +206,8 @@ double RowPriors::penalty_change(RowRange rows, const std::vector<RowRange>& own
     const std::span<const float> prior = priors.row(place);
     const double of_factors =
         std::transform_reduce(prior.begin(), prior.end(), factors.row(row).begin(), 0.0F, std::plus(), change);
-    sum += ridge_->weights()[row] * (objective_.regularization * of_factors +
-                                     objective_.bias_regularization * change(priors.bias(place), factors.bias(row)));
+    sum += ridge_->weight(row) * (objective_.regularization * of_factors +
+                                  objective_.bias_regularization * change(priors.bias(place), factors.bias(row)));
   }
   return sum;
 }

@@ -7,7 +7,8 @@
 //
 // The map B of a side is refitted at the start of the side's sweep. It is only a cache of the regression of the rows on
 // their features, so checkpoints and recovery do not carry it. A worker that has no map yet fits it with more steps,
-// except in epoch 2, when training from scratch fits its first map.
+// except in epoch 2, when training from scratch fits its first map. Workers that hold only their own rows fit one map
+// together.
 #pragma once
 
 #include <optional>
@@ -21,9 +22,12 @@
 
 namespace concerto {
 
-/// Returns the weight of each row of a side in the regression. For ALS, it is proportional to the row's penalty.
-[[nodiscard]] std::vector<float> regression_weights(const Dataset& data, Side side, const RowFeatures& features,
-                                                    const TrainOptions& options);
+/// Returns the regression of the rows `own` of a side on their features, as the constructor of `Ridge` describes it.
+/// For ALS, the weight of a row is proportional to its penalty. Only the interactions of these rows are read, if any.
+[[nodiscard]] std::unique_ptr<Ridge> make_regression(const Dataset& data, Side side,
+                                                     std::shared_ptr<const RowFeatures> features,
+                                                     const TrainOptions& options, const std::vector<RowRange>& own,
+                                                     const data::Team& team = {}, std::function<void()> on_pass = {});
 
 /// Returns the GPU memory in bytes that the priors need if the backend has `users` and `items` rows. It is 0 without
 /// priors.
@@ -36,7 +40,8 @@ class RowPriors {
   /// Returns the current factors on the host. It is called only if they are needed, because a GPU must download them.
   using HostRows = std::function<const FactorTable&()>;
 
-  /// The rows in `lost` are excluded from the regression. All priors are zero until the regression is fitted.
+  /// The rows in `lost` are excluded from the regression. All priors are zero until the regression is fitted. `data`
+  /// must outlive this object.
   RowPriors(const Dataset& data, Side side, const TrainOptions& options, HostRows rows,
             std::span<const RowRange> lost = {}, std::function<void()> on_pass = {});
 
@@ -54,13 +59,11 @@ class RowPriors {
   /// restores them.
   [[nodiscard]] std::function<void()> save_coefficients();
 
-  /// Refits the regression coefficients to all rows. `epoch` is the epoch whose sweep is about to start, or 0 outside a
-  /// sweep.
+  /// From now on, regresses only the rows `own`, together with the other members of `team`. `sum` adds up arrays over
+  /// them. If any member had a map, they fit it anew, so that all have the same. All members call this together.
+  void share(const std::vector<RowRange>& own, const data::Team& team, SumOverWorkers sum);
+  /// Refits the regression coefficients. `epoch` is the epoch whose sweep is about to start, or 0 outside a sweep.
   void fit(std::uint32_t epoch = 0);
-  /// The same in a job whose workers have only their own rows. `sums` is the total of their `compute_right_side`.
-  void fit_to_sums(std::span<const float> sums, std::uint32_t epoch);
-  [[nodiscard]] std::size_t sum_floats() const noexcept { return ridge_ ? ridge_->right_side_floats() : 0; }
-  void compute_right_side(std::span<const RowRange> own, std::span<float> sums);
 
   /// Returns a partial matrix with the priors of the rows `own`, at the local indices given by `numbers`. It is valid
   /// until the next call.
@@ -71,9 +74,11 @@ class RowPriors {
 
   /// Attaches the priors of the rows `own` to `moved`. They are valid until the next call.
   void attach_to(MovedSide& moved, const std::vector<RowRange>& own, const LocalRows& numbers = {});
-  /// Adds the priors of `rows`, which are part of a `RowList`, to their summed systems of `floats` floats each. In each
-  /// system, the right side begins at offset `right`, and the right side of the bias is the last float.
-  void add_to_sums(std::span<const RowIndex> rows, std::span<float> sums, std::size_t floats, std::size_t right);
+  /// Converts rows of the regression to the numbers that `add_to_sums` takes.
+  [[nodiscard]] std::vector<RowIndex> places_of(std::vector<RowIndex> rows) const;
+  /// Adds the priors of `places`, which are part of a `RowList`, to their summed systems of `floats` floats each. In
+  /// each system, the right side begins at offset `right`, and the right side of the bias is the last float.
+  void add_to_sums(std::span<const RowIndex> places, std::span<float> sums, std::size_t floats, std::size_t right);
   /// Returns the amount by which the priors change the penalty of `rows`, which must lie within `own`. The penalty of
   /// the regression coefficients is counted with the range that contains row 0.
   ///
@@ -91,7 +96,9 @@ class RowPriors {
   TableShape shape_;
   float strength_;
   HostRows rows_;
+  std::function<std::unique_ptr<Ridge>(const std::vector<RowRange>& own, const data::Team& team)> make_ridge_;
   std::unique_ptr<Ridge> ridge_;
+  SumOverWorkers sum_;
   bool is_fitted_ = false;
   FactorTable priors_;
   std::vector<RowRange> predicted_;  ///< The rows of `priors_` that are up to date.

@@ -30,7 +30,7 @@ TEST(LostRowSolver, AreRegularizedTowardsTheirFeatures) {
   options.objective.regularization_exponent = 0.0;
   options.rank = 4;
   options.epochs = 60;
-  options.features[0] = std::make_shared<RowFeatures>(RowFeatures{by_user, transpose(by_user.view(), pool)});
+  options.features[0] = std::make_shared<RowFeatures>(by_user);
   const auto backend = make_cpu_backend(pool);
   const TrainResult trained = train(*backend, data, nullptr, nullptr, options, std::nullopt, {}, {});
 

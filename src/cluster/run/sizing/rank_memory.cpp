@@ -344,7 +344,8 @@ WorkerMemory::WorkerMemory(Config its_config, TrainOptions its_options, const Lo
 }
 
 std::uint64_t WorkerMemory::bytes(const ShardedOptions& layout, Rank workers) const {
-  return WorkerSizes(*this, layout, workers).total() + data->features.fitting_bytes(options);
+  return WorkerSizes(*this, layout, workers).total() +
+         data->features.fitting_bytes(options, has_mirrors(*this, layout) ? std::max(workers, 1U) : 1);
 }
 
 MemoryShape WorkerMemory::backend_shape(const ShardedOptions& layout, Rank workers) const {
