@@ -24,7 +24,7 @@ inline constexpr auto kChoicesCodec = make_codec<SelectionReport>([](auto& recor
   });
 });
 
-/// The workers of a job that compare the candidates together. Each holds the whole sample and all of its factors.
+/// The workers of a job that compare the candidates together. Each holds the interactions of the whole sample.
 struct SelectionWorkers {
   data::Team team{};
   TrainTrial train{};

@@ -13,6 +13,7 @@
 #include "run/feature_fitting.hpp"
 #include "run/finishing.hpp"
 #include "run/training_memory.hpp"
+#include "train/spread_rows.hpp"
 
 namespace concerto {
 
@@ -24,12 +25,19 @@ std::shared_ptr<const Model> TrialRunner::train(const Config& config, TrainOptio
                                                 const TrainingFeatures& features, const Model* start) const {
   set_feature_priors(features, options);
   options.is_warm = start != nullptr;
-  const FactorTable users = options.is_warm ? trained_users(*start) : FactorTable();
+  const data::OwnUsers& own = trained.own;
+  const std::vector<RowRange> own_users = own.rows(data.lengths(Side::kUsers).rows);
+  FactorTable users;
+  if (options.is_warm)
+    users =
+        start->items.is_partial() ? with_read_rows(start->users, own_users, start->read_users) : trained_users(*start);
   const auto warm = options.is_warm ? std::optional(WarmStart{&users, &start->items}) : std::nullopt;
-  require_training_memory(config, options, data, features, engine);
-  TrainResult result = train_together
-                           ? train_together(data, options, warm)
-                           : concerto::train(engine.backend(), data, nullptr, nullptr, options, warm, {}, stop);
+  // Each worker runs SGD alone, because distributed SGD visits the ratings in a different order than one process does.
+  const bool is_joint = train_together && own.team.size() > 1 && options.traits().solves_rows;
+  if (!is_joint) require_training_memory(config, options, data, features, engine);
+  TrainResult result = is_joint ? train_together(config, data, features, options, warm)
+                                : concerto::train(engine.backend(), data, nullptr, nullptr, options, warm, {}, stop);
+  if (result.users.is_partial()) result.users = redistribute_rows(own.team, result.users, own_users);
   const auto model = std::make_shared<Model>(trained_model(result, options, data, config));
   add_training_facts({}, data, options.epochs, *model);
   if (scores_few_users)
@@ -44,7 +52,8 @@ TrialScore TrialRunner::score(const Model& base, const Config& config, const Tra
   if (!scores_few_users && !finishing_alters_rows(config, features))
     return measure(base, validation, trained.by_user.rows, clips);
   Model model = base;
-  add_features(model, features, data, train_options(config), engine.pool());
+  add_features(model, features, data, train_options(config), engine.pool(),
+               model.items.is_partial() ? trained.own : data::OwnUsers());
   const HeldOut held_out = with_cold_entries(validation, model, trained.own);
   DatedRows seen = trained;
   seen.by_user = with_more_rows(seen.by_user, held_out.known.rows, model.item_ids.size());

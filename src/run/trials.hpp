@@ -14,8 +14,10 @@
 
 namespace concerto {
 
-/// Trains on all workers together, and gives each the result that a single process would get.
-using TrainTrial = std::function<TrainResult(const Dataset&, const TrainOptions&, const std::optional<WarmStart>&)>;
+/// Checks the memory and trains on all workers together. Unless the job replicates its factors, the result and the
+/// tables of a warm start are partial, and each row is on one worker.
+using TrainTrial = std::function<TrainResult(Config, const Dataset&, const TrainingFeatures&, const TrainOptions&,
+                                             std::optional<WarmStart>)>;
 
 struct TrialScore {
   double value = 0.0;
@@ -27,8 +29,8 @@ struct TrialScore {
 /// cannot, because their learning rates depend on the epoch.
 [[nodiscard]] bool can_continue_trials(const TrainOptions& options);
 
-/// The workers of a team call the methods together. Each has all of `data` and all factors, but scores only its own
-/// users. Both methods throw Error{kCancelled} after a stop request.
+/// The workers of a team call the methods together. Each has all of `data`, but scores only its own users.
+/// Both methods throw Error{kCancelled} after a stop request.
 struct TrialRunner {
   const Dataset& data;
   DatedRows trained;   ///< The interactions of this worker's users in `data`.

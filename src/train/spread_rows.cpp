@@ -113,4 +113,13 @@ FactorTable fetch_rows(const data::Team& team, const FactorTable& own, std::span
                     own.shape(), rows);
 }
 
+FactorTable redistribute_rows(const data::Team& team, const FactorTable& own, std::span<const RowRange> rows) {
+  const FactorTable fetched = fetch_rows(team, own, list_rows(rows));
+  FactorTable table = FactorTable::partial(own.shape());
+  RowIndex next = 0;
+  for (const RowRange range : rows)
+    table.copy_rows(fetched, {std::exchange(next, next + range.size()), next}, range.begin);
+  return table;
+}
+
 }  // namespace concerto

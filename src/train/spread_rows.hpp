@@ -51,5 +51,8 @@ void read_appended_rows(std::span<const std::byte> from, std::span<const RowInde
                                      const TableShape& shape, std::span<const RowIndex> rows);
 /// Fetches from partial tables, of which exactly one holds each row.
 [[nodiscard]] FactorTable fetch_rows(const data::Team& team, const FactorTable& own, std::span<const RowIndex> rows);
+/// Returns a partial table that holds `rows` of the same matrix as the members' `own` tables.
+[[nodiscard]] FactorTable redistribute_rows(const data::Team& team, const FactorTable& own,
+                                            std::span<const RowRange> rows);
 
 }  // namespace concerto

@@ -62,18 +62,42 @@ std::vector<RankFacts> gather_matching_facts(const RankFacts& own, const data::T
   return all;
 }
 
-/// Trains a candidate of `model.auto` with all workers, within `RankSteps::work_as_team`. The sample is small, so each
-/// worker has all of it and all of its factors, and gets the same model as a single process. If training diverges, all
-/// workers throw the same error. After a request to stop, the result is meaningless.
-TrainResult train_jointly(RankSteps& steps, const data::Team& team, Engine& engine, const std::stop_token& stop,
-                          const Dataset& sample, const TrainOptions& options, const std::optional<WarmStart>& start) {
-  Backend& backend = engine.backend();
-  // Each worker runs SGD alone, because distributed SGD visits the ratings in a different order than one process does.
-  if (team.size() == 1 || !options.traits().solves_rows)
-    return train(backend, sample, nullptr, nullptr, options, start, {}, stop);
+/// Returns the layout of a candidate of `model.auto`, after checking this worker's memory. Candidates are trained
+/// synchronously. They are replicated only if the job asks for that, which keeps its result bit-identical.
+ShardedOptions trial_layout(const data::Team& team, Run& run, JobEnvironment job, Config config, const Dataset& sample,
+                            const TrainingFeatures& features, const TrainOptions& options) {
+  const ReplicationConfig given = std::exchange(config.replication, {});
+  if (given.layout == "replicated" || given.collective == "factors") config = with_replicated_layout(config);
+  job.world_size = static_cast<Rank>(team.size());
+  job.fewest_ranks = 0;
+  LoadedData data;
+  data.train = {sample.by_user(), sample.by_item()};
+  data.features = features;
+  const MemoryCheckResult memory =
+      require_rank_memory(config, options, data, run.engine, job, run.workers_sharing_memory());
+  ShardedOptions layout = memory.predictor.value().layout_with(job.world_size, team.max(memory.thrift));
+  layout.rank = static_cast<Rank>(team.index());
+  layout.digest_every = 0;
+  return layout;
+}
+
+/// Trains a candidate of `model.auto` with all workers, within `RankSteps::work_as_team`. Each has all interactions of
+/// the sample. If training diverges, all workers throw the same error. After a request to stop, the result is
+/// meaningless.
+TrainResult train_jointly(RankSteps& steps, const data::Team& team, Run& run, const JobEnvironment& job,
+                          const std::stop_token& stop, Config config, const Dataset& sample,
+                          const TrainingFeatures& features, const TrainOptions& options,
+                          std::optional<WarmStart> start) {
+  const ShardedOptions layout = trial_layout(team, run, job, std::move(config), sample, features, options);
+  std::array<FactorTable, 2> own;
+  if (start && layout.is_partitioned) {
+    const ShardPlan plan = shard_plan(sample, options, layout);
+    own = {redistribute_rows(team, *start->users, owned_rows(plan.users, layout.rank)),
+           redistribute_rows(team, *start->items, owned_rows(plan.items, layout.rank))};
+    start = {&own.front(), &own.back()};
+  }
   const SharedHeldOut none;
-  ShardedTrainer trainer(backend, sample, none, none, options, start,
-                         {.rank = steps.rank(), .ranks = steps.ranks(), .rounds = 1, .digest_every = 0});
+  ShardedTrainer trainer(run.engine.backend(), sample, none, none, options, start, layout);
   const auto exchange = [&](const Exchange& parts) {
     (void)team.any(false);  // This throws if the work of another worker has failed.
     const PeerWait waiting;
@@ -277,7 +301,7 @@ class WorkerStart : public RunDriver {
     try {
       steps.work_as_team([&](const data::Team& team) {
         train_trial =
-            std::bind_front(train_jointly, std::ref(steps), team, std::ref(run_.engine), interruption.get_token());
+            std::bind_front(train_jointly, std::ref(steps), team, std::ref(run_), job_, interruption.get_token());
         prepare(team, interruption.get_token());
         compare_workers(team);
         least_workers = team.max(memory_.least_workers);
