@@ -13,6 +13,7 @@
 #include "io/folder.hpp"
 #include "io/lock_file.hpp"
 #include "io/storage/storage.hpp"
+#include "model/adjustments.hpp"
 #include "model/metadata.hpp"
 #include "model/model_reader.hpp"
 #include "model/version_files.hpp"
@@ -22,28 +23,35 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// Returns true if `read` returns the rows of `table`. A partial table is not compared, because its rows may have been
-/// lost and recomputed since.
+/// Returns true if `read` returns the rows of `table`. Rows of a partial table may have been lost and recomputed since
+/// they were stored, so one equal row that is not zero is enough.
 bool has_same_rows(const RowReader& read, const FactorTable& table) {
-  if (table.is_partial()) return true;
   for (const RowRange rows : cut_batches(table.rows(), table.stride() * sizeof(float))) {
-    const FactorTable batch = read(rows);
-    for (RowIndex row = rows.begin; row < rows.end; ++row) {
-      const RowIndex place = row - rows.begin;
-      if (batch.bias(place) != table.bias(row) || !std::ranges::equal(batch.row(place), table.row(row))) return false;
+    for (const RowRange held : rows_within(table.held(), rows)) {
+      const FactorTable batch = read(rows);
+      for (RowIndex row = held.begin; row < held.end; ++row) {
+        const RowIndex place = row - rows.begin;
+        const bool is_same =
+            batch.bias(place) == table.bias(row) && std::ranges::equal(batch.row(place), table.row(row));
+        if (table.is_partial() ? is_same && table.row(row).front() != 0.0F : !is_same) return is_same;
+      }
     }
   }
-  return true;
+  return !table.is_partial();
 }
 
-/// Returns true if the model stored at `place` equals `model`.
+/// Returns true if the model stored at `place` equals `model`. Users that are read on demand are not compared. Of
+/// partial items, the unadjusted factors are compared, because the others depend on the number of workers.
 bool is_stored_at(const Model& model, const fs::path& place) {
   try {
-    const Model there = load_model_without_factors(place, SeenPart::kNone);
+    const bool is_spread = model.items.is_partial();
+    const Model there = load_model_without_factors(place, SeenPart::kNone,
+                                                   is_spread ? ModelFactors::kUnadjusted : ModelFactors::kAdjusted);
     // The text is compared, because invalid UTF-8 in a path has been replaced in the stored model.
     return json_line(provenance_json(there.trained)) == json_line(provenance_json(model.trained)) &&
            there.users.shape() == model.users.shape() && there.items.shape() == model.items.shape() &&
-           has_same_rows(there.read_items, model.items) && has_same_rows(there.read_users, model.users);
+           has_same_rows(there.read_items, is_spread ? trained_items(model) : model.items) &&
+           (model.read_users || has_same_rows(there.read_users, model.users));
   } catch (const Error&) {
     return false;
   }
