@@ -82,7 +82,7 @@ std::optional<WarmStartFactors> load_warm_start(const std::filesystem::path& pat
                                                 const TrainOptions& options, const Log* log) {
   if (path.empty()) return std::nullopt;
   const auto opened =
-      std::make_shared<const Model>(load_model_without_factors(path, SeenPart::kNone, ModelFactors::kUnadjusted));
+      std::make_shared<const Model>(load_model_without_factors(path, SeenPart::kNone, WhichFactors::kUnadjusted));
   const Model& old = *opened;
   const auto describe = [](std::uint32_t rank, bool biases) {
     return fmt::format("rank {} {} biases", rank, biases ? "with" : "without");
@@ -94,8 +94,8 @@ std::optional<WarmStartFactors> load_warm_start(const std::filesystem::path& pat
                             describe(options.rank, options.objective.biases)),
                 "model.warm_start");
   }
-  const auto read = [opened, &data](Side side, FactorTable& table) { read_known_rows(*opened, data, side, table); };
-  WarmStartFactors warm{{.read = read}, old.trained_pairs, old.lineage};
+  WarmStartFactors warm{{}, old.trained_pairs, old.lineage};
+  warm.start.read = [opened, &data](Side side, FactorTable& table) { read_known_rows(*opened, data, side, table); };
   if (log == nullptr) return warm;
   const RowIndex users = count_known(data.users(), old.user_ids);
   const RowIndex items = count_known(data.items(), old.item_ids);

@@ -62,13 +62,13 @@ Model open_lazily(const fs::path& folder, SeenPart seen, std::uint64_t& digest) 
   return result;
 }
 
-Model open_without_factors(ModelFactors factors, const fs::path& folder, SeenPart seen, std::uint64_t& digest) {
+Model open_without_factors(WhichFactors factors, const fs::path& folder, SeenPart seen, std::uint64_t& digest) {
   const auto reader = std::make_shared<const ModelReader>(folder, ModelReader::Arrays::kMapped);
   RowReader items;
   Model result = reader->without_factors(&items);
   result.read_users = open_side(reader, Side::kUsers, result.users);
   result.read_items = open_side(reader, Side::kItems, result.items);
-  if (factors == ModelFactors::kUnadjusted) {
+  if (factors == WhichFactors::kUnadjusted) {
     if (const RowReader users = reader->trained_users()) result.read_users = users;
     if (items) result.read_items = items;
   }
@@ -142,7 +142,7 @@ Model load_model_lazily(const fs::path& path, SeenPart seen) {
   return load_with_lineage(path, seen, open_lazily);
 }
 
-Model load_model_without_factors(const fs::path& path, SeenPart seen, ModelFactors factors) {
+Model load_model_without_factors(const fs::path& path, SeenPart seen, WhichFactors factors) {
   return load_with_lineage(path, seen, std::bind_front(open_without_factors, factors));
 }
 

@@ -54,10 +54,10 @@ class ModelReader {
   std::unique_ptr<Impl> impl_;
 };
 
-enum class ModelFactors : std::uint8_t { kAdjusted, kUnadjusted };
+enum class WhichFactors : std::uint8_t { kAdjusted, kUnadjusted };
 
 /// Works like `load_model_lazily`, but both sides are read on demand. Its readers return the chosen `factors`.
 [[nodiscard]] Model load_model_without_factors(const std::filesystem::path& path, SeenPart seen,
-                                               ModelFactors factors = ModelFactors::kAdjusted);
+                                               WhichFactors factors = WhichFactors::kAdjusted);
 
 }  // namespace concerto

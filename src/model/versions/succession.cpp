@@ -46,7 +46,7 @@ bool is_stored_at(const Model& model, const fs::path& place) {
   try {
     const bool is_spread = model.items.is_partial();
     const Model there = load_model_without_factors(place, SeenPart::kNone,
-                                                   is_spread ? ModelFactors::kUnadjusted : ModelFactors::kAdjusted);
+                                                   is_spread ? WhichFactors::kUnadjusted : WhichFactors::kAdjusted);
     // The text is compared, because invalid UTF-8 in a path has been replaced in the stored model.
     return json_line(provenance_json(there.trained)) == json_line(provenance_json(model.trained)) &&
            there.users.shape() == model.users.shape() && there.items.shape() == model.items.shape() &&
