@@ -32,10 +32,8 @@ namespace concerto {
 enum class Purpose : std::uint32_t {
   kUserRows,
   kItemRows,
-  kItemParts,       ///< that go round with sgd
-  kEpochSums,       ///< what is measured after an epoch
-  kDataFacts,       ///< what all must know of the data before training
-  kPartialSystems,  ///< of items, for their owners
+  kEpochSums,  ///< what is measured after an epoch
+  kDataFacts,  ///< what all must know of the data before training
   kResultRows,
   kEndOfTraining,
   kReadiness,  ///< that all have made ready what they train on without collectives

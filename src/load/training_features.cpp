@@ -119,6 +119,11 @@ std::uint64_t TrainingFeatures::fitting_bytes(const TrainOptions& options, std::
   return bytes;
 }
 
+std::uint64_t TrainingFeatures::regressed_bytes(Side side, const TrainOptions& options) const {
+  const std::optional<LoadedFeatures>& loaded = for_side(side);
+  return loaded ? FactorTable::bytes({loaded->trained->by_row.rows, options.rank, options.objective.biases}) : 0;
+}
+
 std::uint64_t TrainingFeatures::digest(Side side) const {
   const std::optional<LoadedFeatures>& loaded = for_side(side);
   if (!loaded) return 0;

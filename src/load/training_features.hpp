@@ -37,6 +37,8 @@ struct TrainingFeatures {
   /// Returns the peak memory in bytes for fitting the linear maps from features to factors, on each of the workers that
   /// share the rows.
   [[nodiscard]] std::uint64_t fitting_bytes(const TrainOptions& options, std::size_t sharing_workers = 1) const;
+  /// Returns the size of the factors that are regressed on the features of a side, which is 0 if it has none.
+  [[nodiscard]] std::uint64_t regressed_bytes(Side side, const TrainOptions& options) const;
   /// Returns a digest that is equal on workers whose files assign the same features to the same rows.
   [[nodiscard]] std::uint64_t digest(Side side) const;
 };

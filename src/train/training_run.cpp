@@ -98,8 +98,12 @@ TrainOptions TrainingRun::settled_options() const {
   return settled;
 }
 
-std::unique_ptr<RowSweep> TrainingRun::begin_sweep(Side side) {
+void TrainingRun::refit_priors(Side side) {
   if (fits_priors()) priors(side).fit(epoch);
+}
+
+std::unique_ptr<RowSweep> TrainingRun::begin_sweep(Side side) {
+  refit_priors(side);
   const Side fixed = other_side(side);
   return solver()->begin_sweep(backend, whole_fixed_side(data, fixed, table(fixed).store.buffer(), &table(fixed).ahead),
                                epoch);

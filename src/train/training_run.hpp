@@ -136,6 +136,7 @@ struct TrainingRun {
   [[nodiscard]] RowPriors& priors(Side side) { return *table(side).priors; }
   /// Returns whether the priors are refitted in the present epoch. Before, the rows are still random.
   [[nodiscard]] bool fits_priors() const noexcept { return epoch > 1 || starts_warm || options.is_warm; }
+  void refit_priors(Side side);
   /// Prepares a sweep over `side` in the present epoch. All rows of the other side must be current.
   [[nodiscard]] std::unique_ptr<RowSweep> begin_sweep(Side side);
   /// Solves own rows of the sweep's side. A GPU only queues the work.

@@ -13,14 +13,20 @@
 
 namespace concerto::test {
 
-/// Calls `work` on `count` threads, and returns how many bytes each has received.
-inline std::vector<std::size_t> run_as_team(std::size_t count, const std::function<void(const data::Team&)>& work) {
+struct TeamTraffic {
+  std::vector<std::size_t> received;   ///< The bytes that each worker has received.
+  std::vector<std::size_t> most_sent;  ///< The most bytes that each worker has sent in one exchange.
+};
+
+/// Calls `work` on `count` threads.
+inline TeamTraffic run_as_team(std::size_t count, const std::function<void(const data::Team&)>& work) {
   std::barrier<> meeting(static_cast<std::ptrdiff_t>(count));
   std::vector<std::span<const std::byte>> offered(count);
-  std::vector<std::size_t> received_bytes(count);
+  TeamTraffic traffic{std::vector<std::size_t>(count), std::vector<std::size_t>(count)};
   const auto all_to_all = [&](std::size_t own, auto given, auto received, auto sizes) {
     offered[own] = given;
-    received_bytes[own] += received.size();
+    traffic.received[own] += received.size();
+    traffic.most_sent[own] = std::max(traffic.most_sent[own], given.size());
     meeting.arrive_and_wait();
     auto next = received.begin();
     for (std::size_t from = 0; from < count; ++from) {
@@ -35,7 +41,7 @@ inline std::vector<std::size_t> run_as_team(std::size_t count, const std::functi
   for (std::size_t own = 0; own < count; ++own)
     workers.emplace_back(work, data::Team({own, count}, std::bind_front(all_to_all, own)));
   workers.clear();
-  return received_bytes;
+  return traffic;
 }
 
 }  // namespace concerto::test

@@ -45,7 +45,7 @@ struct ConsistencyMetrics {
 struct ReplicationFacts {
   std::string level = "strong";  ///< The consistency level at the start.
   std::string collectives;       ///< The transport of the collectives: "gloo", "channel" or "nccl".
-  std::string schedule;          ///< "alternating", "summing", "rotating" or "asynchronous".
+  std::string schedule;          ///< "alternating", "rotating" or "asynchronous".
   std::string collective;        ///< Describes what the workers exchange, and what an alternative would cost.
   std::uint32_t ranks = 1;
   std::uint32_t rounds = 0;   ///< The number of steps per worker and sweep, or 0 for an asynchronous run.

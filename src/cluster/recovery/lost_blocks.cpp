@@ -8,7 +8,6 @@
 #include "cluster/sync/routes.hpp"
 #include "compute/row_copies.hpp"
 #include "data/partition.hpp"
-#include "train/features/row_priors.hpp"
 #include "train/lost_rows.hpp"
 #include "train/row_set.hpp"
 
@@ -50,7 +49,7 @@ class FetchingSolver {
 
   /// Solves the next rows, which have about so many interactions, into `into`. It calls `fetch` once, even if it is
   /// done.
-  void solve_batch(EntryIndex most_entries, RowPriors* priors, FactorTable& into) {
+  void solve_batch(EntryIndex most_entries, const SpreadFactors& factors, FactorTable& into) {
     const std::span<const RowIndex> all = rest_;
     CompressedMatrix entries = read_batch(most_entries);
     const std::span<const RowIndex> rows = all.first(entries.rows);
@@ -68,7 +67,7 @@ class FetchingSolver {
     std::optional<NegativeSamples> samples = samples_;
     if (samples) renumber(samples->lists);
     fixed.samples = samples ? &*samples : nullptr;
-    const std::optional<FactorTable> prior = priors != nullptr ? priors->priors_of(rows) : std::nullopt;
+    const std::optional<FactorTable> prior = factors.priors_of(side_, rows);
     const auto ratings = problem_.backend.load_ratings(entries.view());
     RowStore solved(problem_.backend, table_for(problem_.options, rows.size()));
     MovedSide moved{&solved.buffer(), ratings.get(), entries.view(), prior ? &*prior : nullptr};
@@ -200,8 +199,7 @@ class TeamRepair {
     team_.reduce(std::span(gram));
     FetchingSolver solver(problem_, side, rows, gram, std::bind_front(&TeamRepair::fetch, this, fixed));
     const EntryIndex most = std::max(kLeastEntries, problem_.data.entries() / team_.size() / kBatchesOfShare);
-    while (team_.any(!solver.is_done()))
-      solver.solve_batch(most, factors_.priors.at(static_cast<std::size_t>(side)), made(side));
+    while (team_.any(!solver.is_done())) solver.solve_batch(most, factors_, made(side));
   }
 
   const LostRowProblem& problem_;

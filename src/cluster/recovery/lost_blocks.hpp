@@ -30,7 +30,9 @@ struct SpreadFactors {
   std::function<FactorTable(Side side, std::uint32_t block)> read_block{};
   MirrorCopy mirrors{};
   bool are_mirrors_exact = false;  ///< Whether they are of the wanted epoch, and so are preferred to other members'.
-  std::array<RowPriors*, 2> priors{};
+  /// Returns the priors of some rows, if their side has any.
+  std::function<std::optional<FactorTable>(Side side, std::span<const RowIndex> rows)> priors_of =
+      [](Side, std::span<const RowIndex>) { return std::nullopt; };
 
   [[nodiscard]] std::vector<RowRange>& lost_rows(Side side) { return lost.at(static_cast<std::size_t>(side)); }
 };

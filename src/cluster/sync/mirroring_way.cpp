@@ -328,7 +328,7 @@ void MirroringWay::open_sweep(Side side) {
   }
   TrainedTable& fixed = run_.other(side);
   if (uses_owners_parts()) {
-    if (run_.fits_priors()) run_.priors(side).fit(run_.epoch);
+    run_.refit_priors(side);
     std::any* const ahead = run_.device != nullptr ? &fixed.ahead : nullptr;
     sampled_ = run_.solver()->sampled_rows(whole_fixed_side(run_.data, other_side(side), fixed.store.buffer(), ahead),
                                            run_.epoch);

@@ -207,8 +207,8 @@ void ShardedTrainer::Impl::recompute_mirrored(std::uint32_t epoch, std::span<con
     TableShards& shards = side == Side::kUsers ? factors.plan.users : factors.plan.items;
     std::ranges::transform(layout.owners_of(side), shards.owners.begin(),
                            [&](Rank owner) { return layout.staying[owner]; });
-    factors.priors.at(static_cast<std::size_t>(side)) = &run_.priors(side);
   }
+  factors.priors_of = [this](Side side, std::span<const RowIndex> rows) { return run_.priors(side).priors_of(rows); };
   for (const EpochBlock& block : own)
     add_rows(factors.lost_rows(block.side), run_.plan.of(block.side).blocks[block.block]);
   factors.read_block = [&](Side side, std::uint32_t b) {

@@ -107,14 +107,10 @@ std::string_view to_string(Purpose purpose) noexcept {
       return "user factors";
     case Purpose::kItemRows:
       return "item factors";
-    case Purpose::kItemParts:
-      return "item partitions";
     case Purpose::kEpochSums:
       return "epoch totals";
     case Purpose::kDataFacts:
       return "data set statistics";
-    case Purpose::kPartialSystems:
-      return "partial Gram matrices";
     case Purpose::kResultRows:
       return "final factors";
     case Purpose::kEndOfTraining:

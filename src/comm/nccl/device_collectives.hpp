@@ -32,20 +32,6 @@ class DeviceCollectives {
   [[nodiscard]] virtual OperationHandle agree_on_rounds(const OperationTag& tag, std::uint32_t rounds,
                                                         std::span<const std::uint64_t> digests) = 0;
 
-  /// Runs an all-gather. `buffer` consists of equal shares in the order of the workers.
-  [[nodiscard]] virtual OperationHandle all_gather_in_place(const OperationTag& tag, std::span<std::byte> buffer,
-                                                            StreamOrder order) = 0;
-  /// Sends `given[k]` to worker k, and fills `received` with the data from all workers in their order. All workers must
-  /// send the same number of bytes to any one worker.
-  [[nodiscard]] virtual OperationHandle all_to_all_in_place(const OperationTag& tag,
-                                                            std::span<const std::span<const std::byte>> given,
-                                                            std::span<std::byte> received, StreamOrder order) = 0;
-  /// A worker's k-th send and its k-th receive together are one round, which starts with the later of the two calls.
-  [[nodiscard]] virtual OperationHandle send_in_place(const OperationTag& tag, Rank to,
-                                                      std::span<const std::byte> buffer, StreamOrder order) = 0;
-  [[nodiscard]] virtual OperationHandle receive_in_place(const OperationTag& tag, Rank from,
-                                                         std::span<std::byte> buffer, StreamOrder order) = 0;
-
   /// Returns the name of the communicator that carries host memory.
   [[nodiscard]] virtual std::string_view host_transport() const noexcept = 0;
   /// Returns true if the GPU has recently been waiting for other workers. Thread-safe.

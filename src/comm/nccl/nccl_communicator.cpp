@@ -230,79 +230,25 @@ OperationHandle NcclCommunicator::agree_on_rounds(const OperationTag& tag, std::
                                                   std::span<const std::uint64_t> digests) {
   const Record record = book_.open(tag.as(OperationKind::kAgreement));
   announced_rounds_ = rounds;
-  queue({.records = {record}, .agreement = std::make_unique<RoundAgreement>(*hosts_, record->tag(), rounds, digests)});
+  queue({.record = record, .agreement = std::make_unique<RoundAgreement>(*hosts_, record->tag(), rounds, digests)});
   return record;
 }
 
-void NcclCommunicator::start_round(const OperationTag& tag, NcclTurn turn) {
-  const Pieces& pieces = turn.pieces;
+OperationHandle NcclCommunicator::exchange_in_place(const OperationTag& tag, const Pieces& pieces, StreamOrder order) {
   CONCERTO_CHECK(pieces.to.size() == size_ && pieces.from.size() == size_, "an exchange needs pieces for each worker");
   CONCERTO_CHECK(pieces.to[rank_].size() == pieces.from[rank_].size(), "a worker's piece for itself has two sizes");
+  const Record record = book_.open(tag.as(OperationKind::kInPlace));
+  NcclTurn turn{record, order, pieces};
   if (announced_rounds_ > 0) {
     --announced_rounds_;
   } else {
     std::vector<std::uint64_t> sizes;
     for (Rank peer = 0; peer < size_; ++peer)
       sizes.insert(sizes.end(), {pieces.to[peer].size(), pieces.from[peer].size()});
-    turn.agreement = std::make_unique<RoundAgreement>(*hosts_, tag, 1, sizes);
+    turn.agreement = std::make_unique<RoundAgreement>(*hosts_, record->tag(), 1, sizes);
   }
   queue(std::move(turn));
-}
-
-OperationHandle NcclCommunicator::exchange_in_place(const OperationTag& tag, const Pieces& pieces, StreamOrder order) {
-  const Record record = book_.open(tag.as(OperationKind::kInPlace));
-  start_round(record->tag(), {{record}, {order}, pieces});
   return record;
-}
-
-OperationHandle NcclCommunicator::all_gather_in_place(const OperationTag& tag, std::span<std::byte> buffer,
-                                                      StreamOrder order) {
-  const std::size_t share = buffer.size() / size_;
-  CONCERTO_CHECK(share * size_ == buffer.size(), "an all-gather in place needs equal shares");
-  Pieces pieces;
-  for (Rank owner = 0; owner < size_; ++owner) pieces.from.push_back(buffer.subspan(owner * share, share));
-  pieces.to.assign(size_, pieces.from[rank_]);
-  return exchange_in_place(tag, pieces, order);
-}
-
-OperationHandle NcclCommunicator::all_to_all_in_place(const OperationTag& tag,
-                                                      std::span<const std::span<const std::byte>> given,
-                                                      std::span<std::byte> received, StreamOrder order) {
-  CONCERTO_CHECK(given.size() == size_ && received.size() == size_ * given[rank_].size(), "one part for each worker");
-  const std::size_t share = given[rank_].size();
-  Pieces pieces{{given.begin(), given.end()}, {}};
-  for (Rank peer = 0; peer < size_; ++peer) pieces.from.push_back(received.subspan(peer * share, share));
-  return exchange_in_place(tag, pieces, order);
-}
-
-OperationHandle NcclCommunicator::start_half(const OperationTag& tag, bool is_send, Pieces pieces, StreamOrder order) {
-  const Record record = book_.open(tag.as(OperationKind::kTransfer));
-  if (halves_.empty() || are_halves_sends_ == is_send) {
-    are_halves_sends_ = is_send;
-    halves_.push_back({{record}, {order}, std::move(pieces)});
-    return record;
-  }
-  NcclTurn turn = std::move(halves_.front());
-  halves_.pop_front();
-  turn.records.insert(is_send ? turn.records.begin() : turn.records.end(), record);
-  turn.orders.push_back(order);
-  is_send ? turn.pieces.to.swap(pieces.to) : turn.pieces.from.swap(pieces.from);
-  start_round({.membership = tag.membership, .purpose = tag.purpose, .kind = OperationKind::kInPlace}, std::move(turn));
-  return record;
-}
-
-OperationHandle NcclCommunicator::send_in_place(const OperationTag& tag, Rank to, std::span<const std::byte> buffer,
-                                                StreamOrder order) {
-  Pieces pieces = empty_pieces();
-  pieces.to.at(to) = buffer;
-  return start_half(tag, true, std::move(pieces), order);
-}
-
-OperationHandle NcclCommunicator::receive_in_place(const OperationTag& tag, Rank from, std::span<std::byte> buffer,
-                                                   StreamOrder order) {
-  Pieces pieces = empty_pieces();
-  pieces.from.at(from) = buffer;
-  return start_half(tag, false, std::move(pieces), order);
 }
 
 }  // namespace concerto

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <condition_variable>
-#include <deque>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -48,15 +47,6 @@ class NcclCommunicator final : public Communicator, public DeviceCollectives {
                                                   StreamOrder order) override;
   [[nodiscard]] OperationHandle agree_on_rounds(const OperationTag& tag, std::uint32_t rounds,
                                                 std::span<const std::uint64_t> digests) override;
-  [[nodiscard]] OperationHandle all_gather_in_place(const OperationTag& tag, std::span<std::byte> buffer,
-                                                    StreamOrder order) override;
-  [[nodiscard]] OperationHandle all_to_all_in_place(const OperationTag& tag,
-                                                    std::span<const std::span<const std::byte>> given,
-                                                    std::span<std::byte> received, StreamOrder order) override;
-  [[nodiscard]] OperationHandle send_in_place(const OperationTag& tag, Rank to, std::span<const std::byte> buffer,
-                                              StreamOrder order) override;
-  [[nodiscard]] OperationHandle receive_in_place(const OperationTag& tag, Rank from, std::span<std::byte> buffer,
-                                                 StreamOrder order) override;
   [[nodiscard]] std::string_view host_transport() const noexcept override { return hosts_->name(); }
   [[nodiscard]] bool is_waiting_for_peers() const noexcept override { return lane_.is_waiting_for_peers(); }
 
@@ -71,10 +61,7 @@ class NcclCommunicator final : public Communicator, public DeviceCollectives {
 
   OperationHandle start_on_hosts(const OperationTag& tag, std::uint64_t sent, std::uint64_t received,
                                  const std::function<OperationHandle()>& start);
-  /// Queues a round, with an agreement of its own unless it has been announced.
-  void start_round(const OperationTag& tag, NcclTurn turn);
   void queue(NcclTurn turn);
-  OperationHandle start_half(const OperationTag& tag, bool is_send, Pieces pieces, StreamOrder order);
   void complete_on_hosts();
   void run();
   [[nodiscard]] bool take_arrivals();
@@ -92,10 +79,7 @@ class NcclCommunicator final : public Communicator, public DeviceCollectives {
   OperationBook book_;
   std::once_flag hung_abort_;
 
-  // These belong to the thread that starts operations.
-  std::uint32_t announced_rounds_ = 0;
-  std::deque<NcclTurn> halves_;  ///< Sends in place that wait for their receives, or the reverse.
-  bool are_halves_sends_ = false;
+  std::uint32_t announced_rounds_ = 0;  ///< It belongs to the thread that starts operations.
 
   std::mutex mutex_;
   std::condition_variable changed_;

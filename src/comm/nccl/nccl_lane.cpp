@@ -44,7 +44,7 @@ void NcclLane::fail(const std::exception& error) {
   if (turns_.empty()) {
     book_.fail({{kind, error.what()}});
   } else {
-    book_.fail(turns_.front().records.front()->tag(), kind, error.what());
+    book_.fail(turns_.front().record->tag(), kind, error.what());
   }
 }
 
@@ -91,7 +91,7 @@ void NcclLane::watch_launched() {
 
 /// Only now does the stream hold the calls.
 void NcclLane::finish_launch() {
-  for (const StreamOrder& order : turns_.front().orders) device_.record(order.done, stream_);
+  if (const std::optional<StreamOrder>& order = turns_.front().order) device_.record(order->done, stream_);
   if (last_in_place_) {
     device_.record(last_in_place_.get(), stream_);
   } else {
@@ -99,7 +99,7 @@ void NcclLane::finish_launch() {
   }
   transfer_gate().last_transfer = last_in_place_.get();
   gate_.unlock();
-  launched_.push_back({std::move(begun_), record_gpu_event(device_, stream_), turns_.front().records.front(), {}});
+  launched_.push_back({std::move(begun_), record_gpu_event(device_, stream_), turns_.front().record, {}});
   complete();
 }
 
@@ -149,7 +149,7 @@ bool NcclLane::begin_turn() {
     if (std::optional<CommFailure> failure = turn.agreement->disagreement()) return book_.fail(*std::move(failure));
     turn.agreement.reset();
   }
-  if (turn.orders.empty()) {
+  if (!turn.order) {
     complete();
     return true;
   }
@@ -160,9 +160,7 @@ bool NcclLane::begin_turn() {
 
 void NcclLane::launch(const NcclTurn& turn) {
   phase_ = Phase::kLaunching;
-  for (const StreamOrder& order : turn.orders) {
-    if (order.ready != nullptr) device_.follow(stream_, order.ready);
-  }
+  if (turn.order && turn.order->ready != nullptr) device_.follow(stream_, turn.order->ready);
   begun_ = record_gpu_event(device_, stream_);
   const std::span<const std::byte> own = turn.pieces.to[rank_];
   std::byte* const own_place = turn.pieces.from[rank_].data();
@@ -191,7 +189,7 @@ void NcclLane::put_calls(const NcclTurn& turn) {
       add_device_count(DeviceCount::kReceives);
       call(api_.receive(from.data(), from.size(), nccl::kBytes, static_cast<int>(peer), comm_, stream_), "receive");
     }
-    book_.count_bytes(*turn.records.front(), to.size(), from.size());
+    book_.count_bytes(*turn.record, to.size(), from.size());
   }
 }
 
@@ -200,7 +198,7 @@ void NcclLane::complete() {
   phase_ = Phase::kIdle;
   const NcclTurn turn = std::move(turns_.front());
   turns_.pop_front();
-  for (const Record& record : turn.records) book_.complete(record);
+  book_.complete(turn.record);
 }
 
 void NcclLane::finish() {

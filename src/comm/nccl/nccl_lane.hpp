@@ -27,8 +27,8 @@
 namespace concerto {
 
 struct NcclTurn {
-  std::vector<Record> records;        ///< The operations that end with this turn.
-  std::vector<StreamOrder> orders{};  ///< Empty if the turn is only an agreement.
+  Record record;
+  std::optional<StreamOrder> order{};  ///< Empty if the turn is only an agreement.
   Pieces pieces{};
   std::unique_ptr<RoundAgreement> agreement{};  ///< Null if an earlier turn has announced this one.
 };

@@ -303,7 +303,7 @@ TEST_P(Communicators, PartsGoRound) {
     std::vector<OperationHandle> operations;
     for (const bool sends : {self % 2 == 0, self % 2 != 0}) {
       for (std::uint64_t pass = 0; pass < kPasses; ++pass) {
-        const OperationTag of_pass{1, Purpose::kItemParts, pass, sends ? self : from};
+        const OperationTag of_pass{1, Purpose::kItemRows, pass, sends ? self : from};
         if (sends) {
           given[pass] = part(self, pass);
           operations.push_back(communicator.send(of_pass, (self + 1) % size(), given[pass]));

@@ -55,12 +55,13 @@ TEST(SpreadRows, EachMemberGetsTheRowsThatItAsksFor) {
 TEST(SpreadRows, MembersTakeTurnsIfAllAskOneOwner) {
   constexpr std::size_t kMembers = 6;
   const FactorTable all = wavy_table({4096, 1024});
-  const std::size_t most_sent = run_as_team(kMembers, [&](const data::Team& team) {
+  const TeamTraffic traffic = run_as_team(kMembers, [&](const data::Team& team) {
     const RowRange own{0, team.index() == 0 ? all.rows() : 0};
     const FactorTable fetched = fetch_rows(team, part_of_table(all, {&own, 1}), list_rows(all.held()));
     for (RowIndex row = 0; row < all.rows(); ++row) ASSERT_TRUE(has_rows_of(fetched, row, all, row));
   });
-  EXPECT_LE(most_sent, 2 * FactorTable::bytes({rows_of_fetch(all.shape(), kMembers), all.rank()}));
+  EXPECT_LE(std::ranges::max(traffic.most_sent),
+            2 * FactorTable::bytes({rows_of_fetch(all.shape(), kMembers), all.rank()}));
 }
 
 TEST(SpreadRows, ATeamFitsTheMapOfOneProcess) {

@@ -181,7 +181,8 @@ class WorkerSizes {
     if (are_items_spread)
       sum += 3 * bytes_of(std::min(all_items, rows_of_fetch({all_items, shape_.rank}, std::max(workers_, 1U))));
     if (alters_rows) sum += 2 * own_items;  // They are kept unadjusted too, and are copied to make room for cold rows.
-    if (job_->data->features.for_side(Side::kUsers) && !layout_->partitions(Side::kUsers, !is_sgd_)) sum += users;
+    if (!layout_->partitions(Side::kUsers, !is_sgd_))
+      sum += job_->data->features.regressed_bytes(Side::kUsers, job_->options);
     return sum + (config.model.recency > 0.0 ? per_worker(users) : 0);
   }
 

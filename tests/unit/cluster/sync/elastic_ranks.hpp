@@ -82,16 +82,6 @@ class InPlaceCommunicator final : public TappedCommunicator, public DeviceCollec
                                   std::span<const std::uint64_t> /*digests*/) override {
     return barrier(tag);
   }
-  // Synchronous training calls none of these four.
-  OperationHandle all_gather_in_place(const OperationTag&, std::span<std::byte>, StreamOrder) override { return {}; }
-  OperationHandle all_to_all_in_place(const OperationTag&, std::span<const std::span<const std::byte>>,
-                                      std::span<std::byte>, StreamOrder) override {
-    return {};
-  }
-  OperationHandle send_in_place(const OperationTag&, Rank, std::span<const std::byte>, StreamOrder) override {
-    return {};
-  }
-  OperationHandle receive_in_place(const OperationTag&, Rank, std::span<std::byte>, StreamOrder) override { return {}; }
   [[nodiscard]] std::string_view host_transport() const noexcept override { return name(); }
   [[nodiscard]] bool is_waiting_for_peers() const noexcept override { return false; }
 };

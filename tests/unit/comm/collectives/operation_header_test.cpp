@@ -13,7 +13,7 @@ namespace {
 using ::testing::HasSubstr;
 
 OperationHeader some_header(std::uint64_t gives, std::uint64_t takes) {
-  return {{1, Purpose::kItemParts, std::uint64_t{1} << 40U, 4, OperationKind::kAllGather, 77},
+  return {{1, Purpose::kItemRows, std::uint64_t{1} << 40U, 4, OperationKind::kAllGather, 77},
           OperationRole::kRound,
           9,
           gives,
@@ -62,10 +62,9 @@ TEST(OperationHeader, AnotherTagOrKindIsNamedWithBothRanks) {
   OperationHeader theirs = some_header(20, 10);
   theirs.tag.index = 9;
   theirs.tag.kind = OperationKind::kBarrier;
-  EXPECT_EQ(
-      objection_to(theirs),
-      "rank 2 is at all-gather (membership 1, step 1099511627776, item partitions, operation 4), but rank 5 is at "
-      "barrier (membership 1, step 1099511627776, item partitions, operation 9)");
+  EXPECT_EQ(objection_to(theirs),
+            "rank 2 is at all-gather (membership 1, step 1099511627776, item factors, operation 4), but rank 5 is at "
+            "barrier (membership 1, step 1099511627776, item factors, operation 9)");
 }
 
 }  // namespace

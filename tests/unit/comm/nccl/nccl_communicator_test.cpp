@@ -193,20 +193,20 @@ TEST_F(Nccl, WorkThatIsTakenAndNeverDoneIsATimeout) {
   });
 }
 
-/// Sends 10 bytes to the next rank and receives from the one before; odd ranks start with the latter.
+/// Sends 10 bytes to the next rank and receives from the one before.
 bool pass_on(Communicator& communicator, std::uint64_t pass, std::size_t expected_bytes = 10) {
   DeviceCollectives& devices = *device_collectives(communicator);
   const Rank self = communicator.rank();
   const Rank from = (self + communicator.size() - 1) % communicator.size();
-  const OperationTag of_pass{1, Purpose::kItemParts, pass, 0};
+  const OperationTag of_pass{1, Purpose::kItemRows, pass, 0};
   const Bytes given(10, static_cast<std::byte>(self + 1));
   Bytes taken(expected_bytes);
   FakeEvent event;
   const StreamOrder order{&event, &event};
-  OperationHandle received = self % 2 == 1 ? devices.receive_in_place(of_pass, from, taken, order) : nullptr;
-  const OperationHandle sent = devices.send_in_place(of_pass, (self + 1) % communicator.size(), given, order);
-  if (!received) received = devices.receive_in_place(of_pass, from, taken, order);
-  if (!communicator.wait(sent) || !communicator.wait(received)) return false;
+  Pieces pieces = communicator.empty_pieces();
+  pieces.to[(self + 1) % communicator.size()] = given;
+  pieces.from[from] = taken;
+  if (!communicator.wait(devices.exchange_in_place(of_pass, pieces, order))) return false;
   event.mark().await();
   return taken == Bytes(10, static_cast<std::byte>(from + 1));
 }
@@ -228,14 +228,6 @@ TEST_F(Nccl, APassOfAnotherSizeNeverReachesTheDevice) {
   EXPECT_THAT(ranks[0]->failure()->failure.message + ranks[1]->failure()->failure.message,
               HasSubstr("different sizes of"));
   EXPECT_EQ(report().launches, 0);
-}
-
-TEST_F(Nccl, HalfAPassIsGivenUpToo) {
-  make_all(2);
-  Bytes buffer(10);
-  const auto half = device_collectives(*ranks[0])->receive_in_place(tag(0), 1, buffer, {});
-  ranks[0]->abort("enough");
-  EXPECT_FALSE(ranks[0]->wait(half));
 }
 
 TEST_F(Nccl, WhenOneRankAbortsAllDo) {

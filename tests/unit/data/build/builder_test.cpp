@@ -77,7 +77,7 @@ class BuilderTest : public ReaderTest {
     std::filesystem::remove_all(directory_ / "team");
     for (const std::uint64_t home : homes.homes) std::filesystem::create_directories(directory_of(home).parent_path());
     error_of_team_.clear();
-    return run_as_team(count, [&](const data::Team& team) {
+    const TeamTraffic traffic = run_as_team(count, [&](const data::Team& team) {
       const std::size_t own = team.index();
       builder::Budget room = room_;
       room.spills_at_once = room.spills_at_once && !in_memory;
@@ -94,6 +94,7 @@ class BuilderTest : public ReaderTest {
         if (own + 1 == count) error_of_team_ = error.what();
       }
     });
+    return traffic.received;
   }
 
   [[nodiscard]] std::filesystem::path directory_of(std::uint64_t home) const {
