@@ -71,6 +71,7 @@ Model open_without_factors(WhichFactors factors, const fs::path& folder, SeenPar
   if (factors == WhichFactors::kUnadjusted) {
     if (const RowReader users = reader->trained_users()) result.read_users = users;
     if (items) result.read_items = items;
+    result.adjustments = nullptr;  // Their counts of repeats would be read too.
   }
   reader->read_training_data(seen, result);
   digest = reader->digest();

@@ -1,8 +1,7 @@
 // The stage between the last epoch and publication: cold rows, adjustments, seen items, and the final metrics.
 //
 // The workers of a job call these functions together, each for its own users and the items that it holds (see
-// load/own_rows.hpp). A single process
-// acts as a team of one worker.
+// load/own_rows.hpp). A single process acts as a team of one worker.
 #pragma once
 
 #include "recommend/adjust/dated_rows.hpp"

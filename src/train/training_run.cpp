@@ -98,6 +98,13 @@ TrainOptions TrainingRun::settled_options() const {
   return settled;
 }
 
+MirrorCopy TrainingRun::best_mirrors(std::optional<std::uint32_t> wanted) const {
+  const bool is_exact = kept_mirrors.rows != nullptr && kept_mirrors.epoch == wanted;
+  MirrorCopy best = is_exact || last_mirrors.rows == nullptr ? kept_mirrors : last_mirrors;
+  best.is_exact = is_exact;
+  return best;
+}
+
 void TrainingRun::refit_priors(Side side) {
   if (fits_priors()) priors(side).fit(epoch);
 }

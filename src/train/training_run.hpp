@@ -88,6 +88,7 @@ struct MirrorCopy {
   std::shared_ptr<const std::vector<RowIndex>> rows;  ///< Null if there is no copy.
   /// Returns a table that begins with these rows. A GPU downloads it only then.
   std::function<std::shared_ptr<const FactorTable>()> read;
+  bool is_exact = false;  ///< Whether they are of the wanted epoch, and so are preferred to other workers' copies.
 };
 
 struct TrainingRun {
@@ -137,6 +138,8 @@ struct TrainingRun {
   /// Returns whether the priors are refitted in the present epoch. Before, the rows are still random.
   [[nodiscard]] bool fits_priors() const noexcept { return epoch > 1 || starts_warm || options.is_warm; }
   void refit_priors(Side side);
+  /// Returns the mirrors of the epoch `wanted` if they were kept, and otherwise the newest.
+  [[nodiscard]] MirrorCopy best_mirrors(std::optional<std::uint32_t> wanted) const;
   /// Prepares a sweep over `side` in the present epoch. All rows of the other side must be current.
   [[nodiscard]] std::unique_ptr<RowSweep> begin_sweep(Side side);
   /// Solves own rows of the sweep's side. A GPU only queues the work.

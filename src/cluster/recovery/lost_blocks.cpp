@@ -164,7 +164,7 @@ class TeamRepair {
     rows = exchange_lists(team_, rows);
     values = team_.exchange(std::move(values));
     RowSet restored(shards.rows);
-    const std::vector<std::uint8_t> are_exact = team_.gather<std::uint8_t>(factors_.are_mirrors_exact ? 1 : 0);
+    const std::vector<std::uint8_t> are_exact = team_.gather<std::uint8_t>(factors_.mirrors.is_exact ? 1 : 0);
     for (const int is_exact : {0, 1}) {  // The exact rows overwrite the others.
       for (std::size_t member = 0; member < team_.size(); ++member) {
         if (are_exact[member] != is_exact) continue;
@@ -249,7 +249,7 @@ FactorTable complete_alone(const LostRowProblem& problem, const FactorTable& hom
       }
       return table;
     });
-    while (!solver.is_done()) solver.solve_batch(std::max<EntryIndex>(kLeastEntries, other.rows()), nullptr, whole);
+    while (!solver.is_done()) solver.solve_batch(std::max<EntryIndex>(kLeastEntries, other.rows()), {}, whole);
   }
   return whole;
 }

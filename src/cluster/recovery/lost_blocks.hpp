@@ -29,7 +29,6 @@ struct SpreadFactors {
   /// Returns one of its other blocks.
   std::function<FactorTable(Side side, std::uint32_t block)> read_block{};
   MirrorCopy mirrors{};
-  bool are_mirrors_exact = false;  ///< Whether they are of the wanted epoch, and so are preferred to other members'.
   /// Returns the priors of some rows, if their side has any.
   std::function<std::optional<FactorTable>(Side side, std::span<const RowIndex> rows)> priors_of =
       [](Side, std::span<const RowIndex>) { return std::nullopt; };

@@ -142,6 +142,7 @@ class Reconciler {
     Holdings& holdings = trainer_->holdings();
     for (const auto& [lost, owner] : plan_.missing) {
       if (plan_.standing.phase != Standing::Phase::kTraining || lost.epoch != plan_.standing.epoch) continue;
+      if (options_->layout.keeps_best && lost.epoch == plan_.standing.best_epoch) continue;  // It may be the result.
       for (std::uint32_t epoch = lost.epoch; epoch-- > 1 && !holdings.has(lost);)
         holdings.relabel({lost.side, lost.block, epoch}, lost.epoch);
     }

@@ -80,8 +80,10 @@ void SpreadModel::recompute(const ShardPlan& plan, const data::Team& team) {
         problem_.data, side, problem_.options, [&held]() -> const FactorTable& { return held; },
         rows_without(std::vector{RowRange{0, held.rows()}}, held.held()));
     map.fit();
-    factors.priors.at(index) = &map;
   }
+  factors.priors_of = [&](Side side, std::span<const RowIndex> rows) {
+    return priors.at(static_cast<std::size_t>(side)).value().priors_of(rows);
+  };
   const std::array<FactorTable, 2> made = recompute_lost_blocks(problem_, factors, team);
   for (std::size_t side = 0; side < made.size(); ++side) {
     for (const RowRange rows : made.at(side).held()) tables_.at(side).held.copy_rows(made.at(side), rows, rows.begin);

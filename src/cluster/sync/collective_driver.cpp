@@ -174,6 +174,7 @@ class Driver {
                                        // A failed exchange may use its buffers until it is aborted, so it has copies of
                                        // those of the compute lane.
   std::vector<std::byte> team_given_;
+  std::vector<std::byte> sorted_bytes_;  ///< The buffer of the all-gather that is under way.
   std::vector<std::byte> team_received_;
   std::uint64_t team_exchanges_ = 0;
   RankOutcome outcome_;
@@ -378,9 +379,27 @@ void Driver::gather_snapshot(std::uint32_t epoch, const std::function<void()>& g
   if (is_last) go_on();
 }
 
+/// Each run of a worker's blocks takes a message to every peer, so small buffers are first sorted by owner.
 void Driver::exchange(const Exchange& what, std::uint64_t operation, Purpose purpose, std::function<void()> done) {
+  constexpr std::size_t kMostSortedBytes = std::size_t{4} << 20U;
   const OperationTag tag{run_.membership, purpose, operation, 0};
-  await(communicator_.all_gather(tag, what.buffer, what.blocks), std::move(done));
+  if (what.buffer.size() > kMostSortedBytes)
+    return await(communicator_.all_gather(tag, what.buffer, what.blocks), std::move(done));
+  Exchange sorted = what;
+  std::ranges::stable_sort(sorted.blocks, {}, &GatherBlock::owner);
+  std::vector<GatherBlock> packed_blocks;
+  sorted_bytes_.clear();
+  for (const GatherBlock& block : sorted.blocks) {
+    packed_blocks.push_back({block.owner, sorted_bytes_.size(), block.bytes});
+    sorted_bytes_.append_range(what.buffer.subspan(block.offset, block.bytes));
+  }
+  await(communicator_.all_gather(tag, sorted_bytes_, packed_blocks), [this, sorted, done = std::move(done)] {
+    auto next = sorted_bytes_.cbegin();
+    for (const GatherBlock& block : sorted.blocks)
+      next =
+          std::ranges::copy_n(next, static_cast<std::ptrdiff_t>(block.bytes), sorted.buffer.data() + block.offset).in;
+    done();
+  });
 }
 
 void Driver::await(OperationHandle operation, std::function<void()> done) {

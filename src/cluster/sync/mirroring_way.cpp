@@ -297,6 +297,10 @@ void MirroringWay::fill_mirrors() {
   }
   are_filled_ = true;
   run_.last_mirrors = {};
+  if (run_.device == nullptr || run_.kept_mirrors.rows != nullptr) return;
+  const std::uint32_t epoch = run_.kept_mirrors.epoch;  // A GPU can recover only from a copy, also in its first epoch.
+  run_.kept_mirrors = copy_mirrors(true);
+  run_.kept_mirrors.epoch = epoch;
 }
 
 /// Returns the table that keeps copies of the side that may have wide rows between sweeps, with its rows.

@@ -75,8 +75,7 @@ class RotatingWay final : public ShardedWay {
   void solve_final_users() override { CONCERTO_CHECK(false, "sgd has no momentum to settle"); }
 
   [[nodiscard]] MoveFacts facts() const override {
-    // Passing on all but the last stratum's parts, and a ring all-gather: each (ranks - 1) / ranks of the items for
-    // equal parts.
+    // Passing the parts on, and sending the last ones to all workers, each take (ranks - 1) / ranks of the side.
     const std::uint64_t all = run_.plan.of(circulating_).rows * row_floats_ * sizeof(float);
     const Rank ranks = run_.sharding.ranks;
     return {"rotating",

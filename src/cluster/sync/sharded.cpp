@@ -215,9 +215,7 @@ void ShardedTrainer::Impl::recompute_mirrored(std::uint32_t epoch, std::span<con
     // Within an epoch, only the next version of a block may be left.
     return holdings.copy_of({side, b, holdings.has({side, b, epoch}) ? epoch : epoch + 1});
   };
-  const bool is_best = run_.options.stop_after > 0 && run_.kept_mirrors.epoch == epoch;
-  factors.mirrors = is_best || run_.last_mirrors.rows == nullptr ? run_.kept_mirrors : run_.last_mirrors;
-  factors.are_mirrors_exact = is_best;
+  factors.mirrors = run_.best_mirrors(run_.options.stop_after > 0 ? std::optional(epoch) : std::nullopt);
   const auto made =
       recompute_lost_blocks({run_.backend, run_.data, run_.settled_options(), run_.sharding.home}, factors, team);
   for (const EpochBlock& block : own) holdings.save({block}, made.at(static_cast<std::size_t>(block.side)), {});
@@ -545,9 +543,7 @@ Salvage ShardedTrainer::salvage() {
   return impl_->training_->salvage();
 }
 MirrorCopy ShardedTrainer::result_mirrors() const {
-  const TrainingRun& run = impl_->run_;
-  const bool is_kept = run.kept_mirrors.rows != nullptr && run.kept_mirrors.epoch == kept_epoch();
-  return is_kept || run.last_mirrors.rows == nullptr ? run.kept_mirrors : run.last_mirrors;
+  return impl_->run_.best_mirrors(kept_epoch());
 }
 double ShardedTrainer::compute_seconds() const noexcept {
   return impl_->compute_seconds_;

@@ -191,8 +191,8 @@ class ShardedTrainer {
   /// With sgd, before the first step: saves what save_epoch() and the exchange of replicas would have.
   void save_start(std::span<const Rank> successors);
   /// With sgd, before measure(): saves what the next epoch overwrites and a loss would call for, and drops what is
-  /// older than the epoch before, but for the best. GPUs that exchange in place keep this on the device, and return
-  /// replicas only in some epochs.
+  /// older than the epoch before, but for the best. GPUs that exchange in place keep a copy on the device, and save
+  /// blocks only in some epochs.
   [[nodiscard]] ReplicaExchange save_epoch(std::uint32_t epoch, std::span<const Rank> successors);
   /// Between any two effects, once no exchange touches a buffer: all whole blocks go to holdings(). Until restore() no
   /// effect is possible, but salvage() is.

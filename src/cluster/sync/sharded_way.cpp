@@ -124,10 +124,16 @@ void ShardedWay::visit_own_items(const VisitItems& visit) {
   }
 }
 
-/// The users travel if they are fewer than the items, as a sample of them usually is. Each also takes its lists along.
+/// The users travel if they are fewer than the items, as a sample of them usually is. Every worker then holds all of
+/// them with their interactions and lists, so that must not take more room than a batch of items.
 TopKResult ShardedWay::rank_together(const TopKQuery& query) {
+  constexpr std::uint64_t kLeastNumbers = std::uint64_t{1} << 20U;
   const RowIndex items = run_.plan.items.rows;
-  if (2 * team().sum(query.rows.size()) >= items)
+  std::uint64_t numbers = query.rows.size() * (run_.options.rank + 2 * std::uint64_t{query.k});
+  for (const RowIndex row : query.rows)
+    numbers += query.exclude != nullptr ? query.exclude->row_columns(row).size() : 0;
+  const std::uint64_t room = std::uint64_t{items} * run_.options.rank / run_.sharding.item_batches / 2;
+  if (2 * team().sum(query.rows.size()) >= items || team().sum(numbers) > std::max(room, kLeastNumbers))
     return rank_item_batches(run_.backend, query, items, std::bind_front(&ShardedWay::visit_all_items, this));
   std::vector<RowIndex> rows(query.rows.begin(), query.rows.end());
   for (RowIndex& row : rows) row = run_.users.numbers.global(row);

@@ -331,7 +331,8 @@ class Selector {
   BuildCounts& counts_ = result_.counts;
   data::IdFormatter id_text_ = std::bind_front(&Lines::id_text, &file_);
   /// No split holds out the lines from this position on. Spilled lines lose their positions, so they have none.
-  EntryIndex first_spared_ = space_.is_spilling() ? kNoneSpared : file_.metadata.first_never_held_out;
+  EntryIndex first_spared_ =
+      space_.is_spilling() || space_.team().size() > 1 ? kNoneSpared : file_.metadata.first_never_held_out;
   std::vector<std::function<void(Batch&)>> steps_;
   bool has_returns_ = false;  ///< Whether implicit feedback has a value of 0 or less.
   bool needs_users_ = false;

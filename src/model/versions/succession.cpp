@@ -24,8 +24,9 @@ namespace {
 namespace fs = std::filesystem;
 
 /// Returns true if `read` returns the rows of `table`. Rows of a partial table may have been lost and recomputed since
-/// they were stored, so one equal row that is not zero is enough.
+/// they were stored, so one equal row that is not zero is enough. A worker may also have no such row to compare.
 bool has_same_rows(const RowReader& read, const FactorTable& table) {
+  bool has_other_row = false;
   for (const RowRange rows : cut_batches(table.rows(), table.stride() * sizeof(float))) {
     for (const RowRange held : rows_within(table.held(), rows)) {
       const FactorTable batch = read(rows);
@@ -34,10 +35,11 @@ bool has_same_rows(const RowReader& read, const FactorTable& table) {
         const bool is_same =
             batch.bias(place) == table.bias(row) && std::ranges::equal(batch.row(place), table.row(row));
         if (table.is_partial() ? is_same && table.row(row).front() != 0.0F : !is_same) return is_same;
+        has_other_row = has_other_row || !is_same;
       }
     }
   }
-  return !table.is_partial();
+  return !has_other_row;
 }
 
 /// Returns true if the model stored at `place` equals `model`. Users that are read on demand are not compared. Of

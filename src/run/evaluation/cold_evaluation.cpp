@@ -202,7 +202,9 @@ std::optional<PartMetrics> evaluate_visits(const Model& model, std::span<const V
   if (const double recency = adjustments_of(model).recency; recency > 0.0)
     data::weigh_by_recency(weights, own.time_positions, recency);
   FactorTable users({rows.size(), model.items.rank(), model.objective.biases});
-  Backend& backend = engine.fold_in_backend(model.items.shape(), model.objective);
+  TableShape held = model.items.shape();
+  if (model.items.is_partial()) held.rows = std::min(held.rows, rows_of_fetch(held, team.size()));
+  Backend& backend = engine.fold_in_backend(held, model.objective);
   fold_in_together(model, weights.view(), team, backend, [&](RowRange some, const FoldIn& solve) {
     users.copy_rows(solve(backend, local_rows(weights.view(), {&some, 1}).view(), nullptr), {0, some.size()},
                     some.begin);

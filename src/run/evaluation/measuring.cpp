@@ -196,8 +196,10 @@ MetricValues measure_model(const Model& model, const HeldOut& held_out, const Co
     step.set_progress(local.begin, seen.rows);
     const HeldOut part = batches.batch(local);
     const RowRange read = part.entries() > 0 ? local : RowRange();
-    measures.add(local_user_rows(model, own, read), part, local_rows(seen, std::span(&read, 1)).view(),
-                 own.to_global_rows(local), counts, local.begin);
+    const bool is_all = read.size() == seen.rows;
+    const CompressedMatrix some_seen = is_all ? CompressedMatrix() : local_rows(seen, std::span(&read, 1));
+    measures.add(local_user_rows(model, own, read), part, is_all ? seen : some_seen.view(), own.to_global_rows(local),
+                 counts, local.begin);
   }
   return measures.values(whole);
 }

@@ -30,11 +30,9 @@ std::unique_ptr<Ridge> make_regression(const Dataset& data, Side side, std::shar
   const bool has_penalty = options.solver == SolverKind::kAls || options.solver == SolverKind::kSubspace;
   Objective unit = options.objective;
   unit.regularization = 1.0;
-  const std::vector<EntryIndex> counts = counted_entries(
-      data, options.objective, std::span(own).first(features->has_only_positives ? 0 : own.size()), side);
   std::vector<float> weights;
-  for (const RowIndex row : list_rows(own)) {
-    const auto n = static_cast<double>(counts[row]);
+  for (const EntryIndex count : counted_entries(data, options.objective, own, side, features->has_only_positives)) {
+    const auto n = static_cast<double>(count);
     weights.push_back(n == 0.0 ? 0.0F : static_cast<float>(has_penalty ? unit.penalty(n, others) : std::sqrt(n)));
   }
   return std::make_unique<Ridge>(std::move(features), own, std::move(weights),

@@ -8,20 +8,20 @@
 namespace concerto {
 
 std::vector<EntryIndex> counted_entries(const Dataset& data, const Objective& objective, std::span<const RowRange> rows,
-                                        Side side) {
+                                        Side side, bool are_positive) {
   const RowLengths lengths = data.lengths(side);
-  std::vector<EntryIndex> counts(lengths.rows);
-  for (RowIndex r = 0; r < lengths.rows; ++r) counts[r] = lengths.count(r);
-  if (lengths.rows == 0 || objective.counts(0.0F) || !data.has_values()) return counts;
-  const std::vector<RowRange> chunks = whole_chunks(rows, lengths.rows);
-  std::vector<RowRange> batches;
-  for (const RowRange batch : cut_batches(lengths.rows, 8 * (1 + lengths.entries() / lengths.rows)))
-    std::ranges::copy(rows_within(chunks, batch), std::back_inserter(batches));
-  for (const RowRange range : batches) {
-    const CompressedMatrix read = data.local_rows(side, std::span(&range, 1));
-    for (RowIndex r = 0; r < range.size(); ++r) {
-      counts[range.begin + r] = static_cast<EntryIndex>(
-          std::ranges::count_if(read.view().row_values(r), [&](float value) { return objective.counts(value); }));
+  const bool counts_all = are_positive || objective.counts(0.0F) || !data.has_values();
+  std::vector<EntryIndex> counts;
+  if (rows.empty()) return counts;
+  const auto is_counted = [&](float value) { return objective.counts(value); };
+  for (const RowRange batch : cut_batches(lengths.rows, 8 * (1 + lengths.entries() / lengths.rows))) {
+    for (const RowRange range : rows_within(rows, batch)) {
+      const RowRange chunks = whole_chunks({&range, 1}, lengths.rows).front();
+      const CompressedMatrix read = counts_all ? CompressedMatrix() : data.local_rows(side, std::span(&chunks, 1));
+      for (RowIndex row = range.begin; row < range.end; ++row) {
+        counts.push_back(counts_all ? lengths.count(row)
+                                    : std::ranges::count_if(read.view().row_values(row - chunks.begin), is_counted));
+      }
     }
   }
   return counts;

@@ -11,12 +11,13 @@
 
 namespace concerto {
 
-/// Returns, for each row of `side`, the number of interactions that count toward its penalty (see `Objective::counts`).
-/// The result is only valid for `rows`. Their interactions are read if the count depends on the values.
+/// Returns, for each of the ascending `rows` of `side`, the number of interactions that count toward its penalty (see
+/// `Objective::counts`). Their interactions are read if that depends on the values, unless these `are_positive`.
 [[nodiscard]] std::vector<EntryIndex> counted_entries(const Dataset& data, const Objective& objective,
-                                                      std::span<const RowRange> rows, Side side = Side::kItems);
+                                                      std::span<const RowRange> rows, Side side = Side::kItems,
+                                                      bool are_positive = false);
 
-/// Computes the same sum as `Backend::penalty`, from the `counts` of `counted_entries` and the total number of `users`.
+/// Computes the same sum as `Backend::penalty`, from the counted entries by item and the total number of `users`.
 [[nodiscard]] double item_penalty(const FactorTable& items, RowRange rows, std::span<const EntryIndex> counts,
                                   const Objective& objective, RowIndex users);
 

@@ -15,6 +15,7 @@
 #include "train/metrics/item_penalty.hpp"
 #include "train/metrics/ranking.hpp"
 #include "train/solvers/row_solver.hpp"
+#include "train/spread_rows.hpp"
 #include "train/start.hpp"
 #include "train/sums/packed_gram.hpp"
 #include "train/training.hpp"
@@ -133,7 +134,9 @@ void SweepMeasures::load(std::span<const BlockId> users, Backend& backend) {
   const RowIndex user_count = data.lengths(Side::kUsers).rows;
   const RowLengths lengths = data.lengths(Side::kItems);
   entries->items = rows_of(items_with(users));
-  entries->item_counts = counted_entries(data, objective, entries->items);
+  entries->item_counts.resize(lengths.rows);
+  const std::vector<EntryIndex> counts = counted_entries(data, objective, entries->items);
+  for (std::size_t k = 0; const RowIndex item : list_rows(entries->items)) entries->item_counts[item] = counts[k++];
   if (objective.needs_gram()) {
     const std::uint32_t rank = setup_.options.rank;
     const RowRange all{0, lengths.rows};

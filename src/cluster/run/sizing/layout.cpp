@@ -21,6 +21,11 @@
 namespace concerto {
 namespace {
 
+/// A round consists of whole blocks.
+std::uint32_t most_rounds(Rank workers) {
+  return std::max<std::uint32_t>(1, kBlocksPerTable / workers);
+}
+
 /// Returns why no row can be wide, or an empty string.
 std::string obstacle_to_sums(const Config& config, const TrainOptions& options, bool sums_systems) {
   if (!supports(options.solver, "replication.collective", "grams"))
@@ -46,7 +51,7 @@ EntryIndex choose_wide_rows(const JobShape& shape, const TrainOptions& options, 
   const auto seconds_with = [&](EntryIndex threshold) {
     layout.wide_above = threshold;
     const Traffic traffic = predict_traffic(shape, options, layout, std::max(layout.ranks, 2U));
-    // Wide rows are never fetched, so they must not take more room than the worker's own rows.
+    // A worker keeps its wide rows between rounds, so they must not take more room than its own rows.
     if (layout.fetch_rounds > 0 && traffic.wide_rows * layout.ranks > other.rows)
       return std::numeric_limits<double>::max();
     double seconds = traffic.sent_bytes / (gpu_link > 0.0 ? gpu_link : kHostBytesPerSecond);
@@ -128,6 +133,8 @@ void size_rounds(const Config& config, const TrainOptions& options, const JobSha
   layout.rounds = choose_rounds(home / workers, traffic.home_mirrors, for_overlap, options, layout.is_on_gpus);
   layout.other_rounds = choose_rounds(other / workers, std::max(0.0, traffic.other_mirrors - traffic.wide_rows),
                                       for_overlap, options, layout.is_on_gpus);
+  for (std::uint32_t* rounds : {&layout.rounds, &layout.other_rounds})
+    *rounds = std::min(*rounds, most_rounds(layout.ranks));
 }
 
 }  // namespace
@@ -188,7 +195,8 @@ ShardedOptions job_layout(const Config& config, const TrainOptions& options, con
   layout.only_concludes = replication.is_asynchronous() && founders > 1 &&
                           !(layout.is_partitioned && level_follows_layout(config, options));
   if (!layout.is_partitioned || layout.only_concludes) layout.home = Side::kUsers;
-  if (layout.is_partitioned && solves_rows && thrift > 1) layout.fetch_rounds = 1U << thrift;
+  if (layout.is_partitioned && solves_rows && thrift > 1)
+    layout.fetch_rounds = std::min(1U << thrift, most_rounds(founders));
   layout.sends_changes = replication.precision == "int8" && !layout.only_concludes && layout.fetch_rounds == 0;
   const std::string no_sums = obstacle_to_sums(config, options, layout.sums_systems);
   if (wants_systems && !no_sums.empty())

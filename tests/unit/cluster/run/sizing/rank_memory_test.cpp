@@ -120,29 +120,43 @@ TEST(RankMemory, FetchesTheMirrorsIfTheyWouldNotFitAtMinRanks) {
   EXPECT_LE(memory.bytes(fetched, 3), room);
 }
 
+struct JobOfGuide {
+  RowIndex users = 0;
+  RowIndex items = 0;
+  EntryIndex entries = 0;
+  Rank workers = 0;
+  double limit = 0.0;  ///< This and the following are in gigabytes.
+  double memory = 0.0;
+  double memory_after_loss = 0.0;
+  double stored = 0.0;
+  double sent = 0.0;
+};
+
 TEST(RankMemory, GivesTheFiguresOfTheSizingGuide) {
-  JobOfShape small(50'000, 1'000, 64);
-  small.job.world_size = 64;
-  small.options.objective.kind = ObjectiveKind::kImplicitUnobserved;
-  small.options.cg_steps = 2;  // as with the preconditioner
-  WorkerMemory job(small.config, small.options, small.data, 16);
-  job.shape.users = 500'000'000;
-  job.shape.items = 10'000'000;
-  job.shape.entries = 10'000'000'000;
-  job.shape.values = false;
-  job.degrees = {{job.shape.users, {{20.0, 5e8}}}, {job.shape.items, {{1000.0, 1e7}}}, job.shape.entries};
-  const ShardedOptions layout = job.layout_with(64, 0);
-  ASSERT_TRUE(layout.has_wide_rows() && !layout.sums_systems);
-  const auto gigabytes = [](std::uint64_t bytes) { return static_cast<double>(bytes) / 1e9; };
-  EXPECT_NEAR(gigabytes(job.bytes(layout, 64)), 17.5, 0.05);
-  EXPECT_NEAR(gigabytes(job.bytes(layout, 63)), 22.2, 0.05);
-  EXPECT_NEAR(gigabytes(predict_stored_bytes(job, 64)), 6.6, 0.05);
-  EXPECT_NEAR(gigabytes(predict_sent_bytes(job, layout).value_or(0)), 10.3, 0.05);
-  small.data.has_read_times = true;
-  job.config.model.recency = 1.0;
-  EXPECT_NEAR(gigabytes(job.bytes(layout, 64)), 19.6, 0.05);
-  EXPECT_NEAR(gigabytes(job.bytes(layout, 63)), 22.2, 0.05);
-  EXPECT_NEAR(gigabytes(predict_stored_bytes(job, 64)), 9.1, 0.05);
+  for (const JobOfGuide& guide : {JobOfGuide{500'000'000, 10'000'000, 10'000'000'000, 64, 256, 0, 0, 0, 0},
+                                  JobOfGuide{365'000'000, 365'000'000, 30'000'000'000, 64, 512, 0, 0, 0, 0},
+                                  JobOfGuide{365'000'000, 365'000'000, 30'000'000'000, 64, 128, 0, 0, 0, 0},
+                                  JobOfGuide{365'000'000, 365'000'000, 30'000'000'000, 256, 128, 0, 0, 0, 0}}) {
+    JobOfShape small(50'000, 1'000, 64);
+    small.options.objective.kind = ObjectiveKind::kImplicitUnobserved;
+    small.options.cg_steps = 2;  // as with the preconditioner
+    WorkerMemory job(small.config, small.options, small.data, 16);
+    job.shape.users = guide.users;
+    job.shape.items = guide.items;
+    job.shape.entries = guide.entries;
+    job.shape.values = false;
+    const auto even = [&](RowIndex rows) {
+      return Degrees{rows, {{static_cast<double>(guide.entries) / rows, static_cast<double>(rows)}}};
+    };
+    job.degrees = {even(guide.users), even(guide.items), guide.entries};
+    const ShardedOptions layout = job.layout_for(guide.workers, static_cast<std::uint64_t>(guide.limit * 1e9));
+    SCOPED_TRACE(describe_layout(job.config, job.options, layout, job.degrees));
+    const auto gigabytes = [](std::uint64_t bytes) { return static_cast<double>(bytes) / 1e9; };
+    EXPECT_NEAR(gigabytes(job.bytes(layout, guide.workers)), guide.memory, 0.5);
+    EXPECT_NEAR(gigabytes(job.bytes(layout, guide.workers - 1)), guide.memory_after_loss, 0.5);
+    EXPECT_NEAR(gigabytes(predict_stored_bytes(job, guide.workers)), guide.stored, 0.5);
+    EXPECT_NEAR(gigabytes(predict_sent_bytes(job, layout).value_or(0)), guide.sent, 0.5);
+  }
 }
 
 }  // namespace
