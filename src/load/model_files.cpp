@@ -94,8 +94,10 @@ std::optional<WarmStartFactors> load_warm_start(const std::filesystem::path& pat
                             describe(options.rank, options.objective.biases)),
                 "model.warm_start");
   }
-  WarmStartFactors warm{{}, old.trained_pairs, old.lineage};
+  WarmStartFactors warm;
   warm.start.read = [opened, &data](Side side, FactorTable& table) { read_known_rows(*opened, data, side, table); };
+  warm.trained_pairs = old.trained_pairs;
+  warm.lineage = old.lineage;
   if (log == nullptr) return warm;
   const RowIndex users = count_known(data.users(), old.user_ids);
   const RowIndex items = count_known(data.items(), old.item_ids);

@@ -71,7 +71,7 @@ struct Run : TrainingSetup, RunRequest {
   double load_seconds = 0.0;
   /// If set, the earlier run's checkpoints are removed, and the one with this name is set aside instead.
   std::optional<std::string> spared_checkpoint{};
-  SelectionReport choices{};
+  SelectionReport choices = SelectionReport();  // With braces, GCC 16 wrongly warns that it is not initialized.
   bool has_settings = false;
   bool has_room = false;
   std::optional<WarmStartFactors> warm{};

@@ -50,6 +50,7 @@
 #include "run/finishing.hpp"
 #include "run/run_checks.hpp"
 #include "train/salvage.hpp"
+#include "train/spread_rows.hpp"
 
 namespace concerto {
 namespace {

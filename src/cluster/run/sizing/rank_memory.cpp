@@ -20,6 +20,7 @@
 #include "run/finishing.hpp"
 #include "train/epoch_measures.hpp"
 #include "train/features/row_priors.hpp"
+#include "train/spread_rows.hpp"
 
 namespace concerto {
 namespace {
