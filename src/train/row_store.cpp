@@ -92,10 +92,8 @@ RowStore::RowStore(Backend& backend, FactorTable factors) : RowStore(backend, fa
 
 RowStore RowStore::zeros(Backend& backend, TableShape shape) {
   shape.rows = std::max<RowIndex>(shape.rows, 1);
-  FactorTable table = FactorTable::for_overwrite(shape);
-  table.release({0, shape.rows});
   RowStore store(backend, shape, false);
-  store.assign(std::move(table));
+  store.assign(FactorTable(shape));
   return store;
 }
 

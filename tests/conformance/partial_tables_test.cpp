@@ -224,7 +224,7 @@ TEST_P(ListedRows, GetTheirWeightedPriorsAddedToTheirSums) {
     options.objective = explicit_objective("", 0.1, 1.0, has_biases).objective;
     options.rank = has_biases ? 16 : 21;
     options.threads = 1;
-    options.features[0] = std::make_shared<RowFeatures>(RowFeatures{features.by_user, features.by_item});
+    options.features[0] = std::make_shared<RowFeatures>(RowFeatures{features.by_user});
     const SystemLayout layout{options.rank, has_biases};
     run_on(GetParam(), [&](Backend& on) {
       const RowStore users(on, random_table({37, options.rank, has_biases}, 3));

@@ -20,8 +20,8 @@ void add_to(float* sum, const float* term, std::size_t width) {
   for (std::size_t j = 0; j < width; ++j) sum[j] += term[j];
 }
 
-/// Processes all interactions of `pieces`, one cache-sized range of fixed rows at a time. The work is split only
-/// between blocks of interactions, so the result is the same as with `pass_over_entries`.
+}  // namespace
+
 void pass_by_column_ranges(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces) {
   const std::span<const RowIndex> columns = step.ratings.columns;
   const std::size_t window = std::max<std::size_t>(1, kWindowFloats / step.gathered_stride());
@@ -29,7 +29,9 @@ void pass_by_column_ranges(const RowStep& step, ProductForm form, std::span<Entr
   std::vector<EntryPiece> parts;
   std::vector<EntryPiece*> wholes;
   std::size_t first = step.fixed_rows;
-  for (const EntryPiece& piece : pieces) first = std::min<std::size_t>(first, columns[piece.begin]);
+  for (const EntryPiece& piece : pieces) {
+    if (piece.begin < piece.end) first = std::min<std::size_t>(first, columns[piece.begin]);
+  }
   while (first < step.fixed_rows) {
     const std::size_t limit = first + window;
     first = step.fixed_rows;
@@ -48,8 +50,6 @@ void pass_by_column_ranges(const RowStep& step, ProductForm form, std::span<Entr
     wholes.clear();
   }
 }
-
-}  // namespace
 
 std::size_t LongRowSolver::row_bytes(EntryIndex entries, std::size_t width, bool has_biases) {
   const std::size_t of_segment = (has_biases ? 2 : 1) * width * sizeof(float) + sizeof(Segment) + sizeof(double);

@@ -22,6 +22,10 @@ namespace concerto::cpu {
   return std::max<EntryIndex>(512, 131'072 / width);
 }
 
+/// Processes all interactions of `pieces`, one cache-sized range of fixed rows at a time. The work is split only
+/// between blocks of interactions, so the result is the same as with `pass_over_entries`.
+void pass_by_column_ranges(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces);
+
 class LongRowSolver {
  public:
   /// The approximate memory limit for the rows that are solved at the same time.

@@ -28,8 +28,7 @@ HWY_AFTER_NAMESPACE();
 
 #if HWY_ONCE
 
-#include <array>
-
+#include "als/cg_long_rows.hpp"
 #include "compute/system_checks.hpp"
 #include "core/cpu_backend.hpp"
 
@@ -75,6 +74,40 @@ void write_sums(const RowStep& step, ProductForm form, const EntryPiece& piece, 
   if (has_biases) std::copy_n(piece.plain_sum, step.rank, &sums[step.rank]);
 }
 
+/// Segments that one thread processes in one pass.
+struct Task {
+  std::span<const Segment> segments;
+  bool shares_reads = false;  ///< Whether they name the same fixed rows so often that they should advance together.
+};
+
+/// Reorders `segments`. Those of dense rows come first, and are divided among few tasks by their first columns.
+std::vector<Task> make_tasks(const RowStep& step, RowIndex first_row, std::span<Segment> segments, unsigned threads) {
+  constexpr RowIndex kOneInDense = 512;
+  constexpr std::size_t kCachedFloats = std::size_t{1} << 20U;
+  const auto is_dense = [&](const Segment& segment) {
+    return step.fixed_rows * step.width > kCachedFloats &&
+           step.ratings.count(first_row + static_cast<RowIndex>(segment.row)) > step.fixed_rows / kOneInDense;
+  };
+  const std::span<Segment> sparse = std::ranges::stable_partition(segments, is_dense);
+  const std::span<Segment> dense = segments.first(segments.size() - sparse.size());
+  std::ranges::stable_sort(dense, {}, [&](const Segment& segment) { return step.ratings.columns[segment.begin]; });
+  std::vector<Task> tasks;
+  const auto divide = [&](std::span<const Segment> rest, EntryIndex entries, std::size_t most, bool shares_reads) {
+    while (!rest.empty()) {
+      std::size_t count = 0;
+      for (EntryIndex sum = 0; count < std::min(most, rest.size()) && sum < entries; ++count)
+        sum += rest[count].end - rest[count].begin;
+      tasks.push_back({rest.first(count), shares_reads});
+      rest = rest.subspan(count);
+    }
+  };
+  EntryIndex dense_entries = 0;
+  for (const Segment& segment : dense) dense_entries += segment.end - segment.begin;
+  divide(dense, dense_entries / (2 * threads - 1) + 1, dense.size(), true);
+  divide(sparse, kSegmentEntries, kSegmentsPerTask, false);
+  return tasks;
+}
+
 }  // namespace
 
 void CpuBackend::sum_products(const ProductStep& step, std::span<float> sums) {
@@ -83,7 +116,6 @@ void CpuBackend::sum_products(const ProductStep& step, std::span<float> sums) {
   const std::size_t floats = product_floats(step.form, view.rank, step.objective.biases);
   std::vector<Segment> segments;
   segments.reserve(step.rows.size());
-  std::vector<std::size_t> task_ends{0};
   std::size_t spares = 0;
   for (RowIndex r = step.rows.begin; r < step.rows.end; ++r) {
     const EntryIndex first = view.ratings.offsets[r];
@@ -92,26 +124,25 @@ void CpuBackend::sum_products(const ProductStep& step, std::span<float> sums) {
     for (EntryIndex begin = first; begin < end; begin += kSegmentEntries) {
       segments.push_back(
           {r - step.rows.begin, begin, std::min(end, begin + kSegmentEntries), begin == first ? 0 : ++spares});
-      if (segments.back().end - segments[task_ends.back()].begin >= kSegmentEntries ||
-          segments.size() - task_ends.back() == kSegmentsPerTask)
-        task_ends.push_back(segments.size());
     }
   }
-  task_ends.push_back(segments.size());
+  std::vector<Segment> reordered = segments;
+  const std::vector<Task> tasks = make_tasks(view, step.rows.begin, reordered, pool_.size());
   std::vector<float> spare_sums(spares * floats);
   const auto sums_of = [&](const Segment& segment) {
     return segment.spare == 0 ? sums.subspan(segment.row * floats, floats)
                               : std::span(spare_sums).subspan((segment.spare - 1) * floats, floats);
   };
   std::vector<AlignedVector<float>> scratch(pool_.size());
-  pool_.parallel_for(task_ends.size() - 1, 1, [&](std::size_t task, std::size_t, unsigned worker) {
-    scratch[worker].resize(kSegmentsPerTask * 3 * view.width);
-    const auto own = std::span(segments).first(task_ends[task + 1]).subspan(task_ends[task]);
-    std::array<EntryPiece, kSegmentsPerTask> pieces;
+  const std::size_t padded_floats = view.rank == view.width ? 0 : 3 * view.width;
+  pool_.parallel_for(tasks.size(), 1, [&](std::size_t task, std::size_t, unsigned worker) {
+    const auto& [own, shares_reads] = tasks[task];
+    scratch[worker].resize(own.size() * padded_floats);
+    std::vector<EntryPiece> pieces(own.size());
     for (std::size_t k = 0; k < own.size(); ++k)
       pieces[k] = make_segment_piece(view, step.form, own[k], &step.vectors[own[k].row * view.rank], sums_of(own[k]),
-                                     &scratch[worker][k * 3 * view.width]);
-    pass_over_entries(view, step.form, std::span(pieces).first(own.size()));
+                                     scratch[worker].data() + k * padded_floats);
+    shares_reads ? pass_by_column_ranges(view, step.form, pieces) : pass_over_entries(view, step.form, pieces);
     for (std::size_t k = 0; k < own.size(); ++k) write_sums(view, step.form, pieces[k], sums_of(own[k]));
   });
   for (const Segment& segment : segments) {

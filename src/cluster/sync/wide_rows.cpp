@@ -5,6 +5,7 @@
 #include <numeric>
 #include <utility>
 
+#include "base/system/large_array.hpp"
 #include "train/features/row_priors.hpp"
 
 namespace concerto {
@@ -17,8 +18,8 @@ CompressedMatrix transpose_columns(const CompressedRows& entries, RowIndex rows,
     if (const RowIndex place = place_of(column); place != kNoRow) ++result.offsets[place + 1];
   }
   std::partial_sum(result.offsets.begin(), result.offsets.end(), result.offsets.begin());
-  result.columns.resize(result.offsets.back());
-  result.values.resize(entries.values.empty() ? 0 : result.offsets.back());
+  result.columns = large_array<RowIndex>(result.offsets.back());
+  result.values = large_array<float>(entries.values.empty() ? 0 : result.offsets.back());
   std::vector<EntryIndex> next = result.offsets;
   for (RowIndex row = 0; row < entries.rows; ++row) {
     for (EntryIndex e = entries.offsets[row]; e < entries.offsets[row + 1]; ++e) {
@@ -70,17 +71,32 @@ WideRows::WideRows(TrainingRun& run, RowSet chosen) : run_(run), tiles_(run.shar
     turns_.push_back({run.solver()->make_tile_solver(inputs_, passes_ > 1), {run.backend, "exchange buffers"}});
 }
 
-/// Each owner's rows are divided evenly among the tiles. Their order is random, so its wide rows are too.
+/// Each owner's rows are divided evenly among the tiles. Their order is random, so its wide rows are too. On a CPU, the
+/// rows with the most interactions come first, because a pass over many of them shares its reads of the home side.
 std::vector<std::uint32_t> WideRows::tiles_of(std::span<const RowIndex> rows) const {
   const TableShards& shards = run_.plan.of(side_);
   std::vector<std::uint64_t> owned(run_.sharding.ranks);
   std::vector<std::uint64_t> before;
   for (std::size_t b = 0; b < shards.blocks.size(); ++b)
     before.push_back(std::exchange(owned[shards.owners[b]], owned[shards.owners[b]] + shards.blocks[b].size()));
+  constexpr RowIndex kOneInDense = 512;
+  constexpr RowIndex kSampledRows = 4096;
+  const RowLengths lengths = run_.data.lengths(side_);
+  const auto is_dense = [&](RowIndex row) {
+    return !run_.sharding.is_on_gpus && lengths.count(row) > run_.home().shards->rows / kOneInDense;
+  };
+  const RowRange sample{0, std::min(shards.rows, kSampledRows)};
+  const std::vector<RowIndex> wide = rows_where({&sample, 1}, [&](RowIndex row) { return run_.is_wide(side_, row); });
+  constexpr std::uint64_t kWhole = std::uint64_t{1} << 20U;  // Integers give every worker the same tiles.
+  const std::uint64_t dense =
+      kWhole * static_cast<std::size_t>(std::ranges::count_if(wide, is_dense)) / (wide.size() + 1);
   std::vector<std::uint32_t> tiles(rows.size());
   for_each_with_block(shards, rows, [&](std::size_t b, RowIndex k) {
-    const std::uint64_t place = before[b] + (rows[k] - shards.blocks[b].begin);
-    tiles[k] = static_cast<std::uint32_t>(place * tiles_.size() / owned[shards.owners[b]]);
+    const std::uint64_t among_own = before[b] + (rows[k] - shards.blocks[b].begin);
+    const auto [first, count] =
+        is_dense(rows[k]) ? std::pair(std::uint64_t{0}, dense) : std::pair(dense, kWhole - dense);
+    tiles[k] =
+        static_cast<std::uint32_t>((first + count * among_own / owned[shards.owners[b]]) * tiles_.size() / kWhole);
   });
   return tiles;
 }
@@ -99,6 +115,7 @@ void WideRows::connect(const data::Team& team, RowStore* copies, const std::func
   for (const Tile& tile : tiles_) {
     for (Rank owner = 0; owner < wanted.size(); ++owner) wanted[owner].append_range(rows_of(tile, tile.slices[owner]));
   }
+  for (std::vector<RowIndex>& rows : wanted) std::ranges::sort(rows);
   const RowsByPeer asked = exchange_lists(team, wanted);
   std::vector by_tile(tiles_.size(), RowsByPeer(asked.size()));
   for (std::size_t peer = 0; peer < asked.size(); ++peer) {
