@@ -170,17 +170,19 @@ class WorkerSizes {
     sum += per_worker(2 * offsets_ + shape_.entries * ((shape_.values ? 8 : 4) + (has_times ? 16 : 0)));
     if (has_times && config.model.repeats) sum += per_worker(4 * shape_.entries + 24 * job_->data->merging.merged);
     sum += per_worker(24 * std::max(job_->data->test.facts().entries(), job_->data->validation.facts().entries()));
-    // This is room to solve lost rows, and later for a batch of users and the model's own copy of its items.
+    // This is room to solve lost rows, and later for the model's own copy of its items.
     const bool are_items_spread = layout_->partitions(Side::kItems, !is_sgd_);
     const std::uint64_t own_items = are_items_spread ? per_worker(items) : items;
-    sum += own_items + (layout_->is_partitioned ? per_worker(users) : 0);
+    sum += own_items;
     const bool alters_rows = finishing_alters_rows(config, job_->data->features);
     if (!alters_rows && !job_->data->test.is_there() && job_->data->test_visits.empty()) return sum;
     constexpr std::uint64_t kBytesOfItem = 48;  // Its counts, its trend, and its places in the baselines.
     const RowIndex all_items = job_->shape.items;
     sum += kBytesOfItem * all_items;
-    if (are_items_spread)
-      sum += 3 * bytes_of(std::min(all_items, rows_of_fetch({all_items, shape_.rank}, std::max(workers_, 1U))));
+    if (are_items_spread) {  // Batches of items visit a copy of the own users.
+      const RowIndex batch = std::min(all_items, rows_of_fetch({all_items, shape_.rank}, std::max(workers_, 1U)));
+      sum += 3 * bytes_of(batch) + per_worker(users);
+    }
     if (alters_rows) sum += 2 * own_items;  // They are kept unadjusted too, and are copied to make room for cold rows.
     if (!layout_->partitions(Side::kUsers, !is_sgd_))
       sum += job_->data->features.regressed_bytes(Side::kUsers, job_->options);

@@ -93,9 +93,7 @@ inline std::shared_ptr<const RowFeatures> planted_features(const RowLengths& len
   for (RowIndex row = 0; row < lengths.rows; ++row) {
     if (lengths.count(row) > 0) entries.insert(entries.end(), {{row, row % 4, 1.0F}, {row, 4 + row % 5, 0.5F}});
   }
-  ThreadPool pool(1);
-  const CompressedMatrix by_row = matrix_of(lengths.rows, 9, entries);
-  return std::make_shared<RowFeatures>(RowFeatures{by_row, transpose(by_row.view(), pool)});
+  return std::make_shared<RowFeatures>(matrix_of(lengths.rows, 9, entries));
 }
 
 /// Returns the options of three epochs with each solver that solves rows, by name.
