@@ -36,7 +36,7 @@ def numbers_in(tree, path=""):
 
 class FinishingTest(ElasticJobsTest):
     def write_shop(self, users, items, lines):
-        """Users buy within their group. The last twentieth of the users and of the items appears only in the test set."""
+        """Users buy within their group. The last twentieth of each side appears only in the test set."""
         (self.scratch / "run.toml").write_text(CONFIG)
         draw = random.Random(1)
         with (self.scratch / "train.csv").open("w") as log:

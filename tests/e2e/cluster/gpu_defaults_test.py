@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Runs on simulated GPUs with test sets, early stopping and features, and what happens if a GPU is too small."""
 import json
+import math
 import re
 import subprocess
 import unittest
@@ -62,14 +63,17 @@ class GpuDefaultsTest(SimulatedJobs):
                 on_cpus = self.train(2, *settings, "compute.backend=cpu")[1]
                 self.assertAlmostEqual(self.train(2, *settings)[1] / on_cpus, 1, delta=0.03)
 
-    def test_the_layout_depends_on_the_backend_and_the_links(self):
+    def test_the_threshold_for_sums_depends_on_the_backend_and_the_links(self):
         self.make_data(users=160000, items=4000, entries=300000)
-        for setting, layout in variants(("cluster.collectives=auto", "replicated"),
-                                        ("cluster.collectives=gloo", "partitioned"),
-                                        long=[("compute.backend=cpu", "partitioned")]):
+        thresholds = []
+        for setting in ("cluster.collectives=auto", "cluster.collectives=gloo"):
             self.train(2, *IMPLICIT, "model.rank=64", "solver.epochs=1", "replication.digest_every=0", setting,
                        gpu="late,no_kernels")
-            self.assertEqual(self.read("report.json")["replication"]["layout"], layout, setting)
+            replication = self.read("report.json")["replication"]
+            self.assertEqual(replication["layout"], "partitioned")
+            found = re.search(r"more than (\d+) interactions", replication["collective"])
+            thresholds.append(int(found[1]) if found else math.inf)
+        self.assertGreater(*thresholds)
 
     def test_commands_of_one_process_launch_only_checked_kernels_on_their_gpu(self):
         self.make_data()

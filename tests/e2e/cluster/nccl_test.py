@@ -30,8 +30,8 @@ class NcclTest(SimulatedJobs):
         self.assertRegex(finished.stderr, f"communicating over {GLOO}")
         finished = self.attempt(2, "compute.backend=cpu", NCCL)
         self.assertNotEqual(finished.returncode, 0, finished.stderr)
-        self.assertRegex(finished.stderr, r'cluster.collectives = "nccl": rank 0 on \S+: the worker does not use a GPU; '
-                                          r'set it to "auto"')
+        self.assertRegex(finished.stderr, r'cluster.collectives = "nccl": rank 0 on \S+: the worker does not use a '
+                                          r'GPU; set it to "auto"')
 
     def test_ranks_that_share_a_device_say_so(self):
         finished = self.launch("--nproc-per-node", 2, "--devices", "none", "--", EMULATED, "train", "run.toml", "--set",

@@ -107,10 +107,10 @@ TEST(RankMemory, AdviceHoldsForMinRanks) {
 }
 
 TEST(RankMemory, FetchesTheMirrorsIfTheyWouldNotFitAtMinRanks) {
-  JobOfShape square(20'000, 20'000, 512);
+  JobOfShape square(40'000, 40'000, 512);
   square.options.solver = SolverKind::kSubspace;
   WorkerMemory memory(square.config, square.options, square.data, 1);
-  memory.degrees = {{20'000, {{4.0, 20'000.0}}}, {20'000, {{4.0, 20'000.0}}}, memory.shape.entries = 80'000};
+  memory.degrees = {{40'000, {{4.0, 40'000.0}}}, {40'000, {{4.0, 40'000.0}}}, memory.shape.entries = 160'000};
   const std::uint64_t room = memory.bytes(memory.layout_with(4, 0), 4);
   ASSERT_GT(memory.bytes(memory.layout_with(4, 0), 3), room);
   EXPECT_EQ(memory.layout_for(4, room).fetch_rounds, 0U);
@@ -133,10 +133,10 @@ struct JobOfGuide {
 };
 
 TEST(RankMemory, GivesTheFiguresOfTheSizingGuide) {
-  for (const JobOfGuide& guide : {JobOfGuide{500'000'000, 10'000'000, 10'000'000'000, 64, 256, 0, 0, 0, 0},
-                                  JobOfGuide{365'000'000, 365'000'000, 30'000'000'000, 64, 512, 0, 0, 0, 0},
-                                  JobOfGuide{365'000'000, 365'000'000, 30'000'000'000, 64, 128, 0, 0, 0, 0},
-                                  JobOfGuide{365'000'000, 365'000'000, 30'000'000'000, 256, 128, 0, 0, 0, 0}}) {
+  for (const JobOfGuide& guide : {JobOfGuide{500'000'000, 10'000'000, 10'000'000'000, 64, 256, 17.5, 22, 7, 10},
+                                  JobOfGuide{365'000'000, 365'000'000, 30'000'000'000, 64, 256, 206, 212, 13, 134},
+                                  JobOfGuide{365'000'000, 365'000'000, 30'000'000'000, 64, 128, 96, 102, 13, 227},
+                                  JobOfGuide{365'000'000, 365'000'000, 30'000'000'000, 256, 128, 83, 87, 8, 57}}) {
     JobOfShape small(50'000, 1'000, 64);
     small.options.objective.kind = ObjectiveKind::kImplicitUnobserved;
     small.options.cg_steps = 2;  // as with the preconditioner
