@@ -105,6 +105,10 @@ MirrorCopy TrainingRun::best_mirrors(std::optional<std::uint32_t> wanted) const 
   return best;
 }
 
+bool TrainingRun::fits_priors() const noexcept {
+  return epoch > 1 || starts_warm || options.is_warm;
+}
+
 void TrainingRun::refit_priors(Side side) {
   if (fits_priors()) priors(side).fit(epoch);
 }

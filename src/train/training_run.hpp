@@ -136,7 +136,7 @@ struct TrainingRun {
   [[nodiscard]] std::unique_ptr<RowSolver> solver() const { return make_row_solver(settled_options()); }
   [[nodiscard]] RowPriors& priors(Side side) { return *table(side).priors; }
   /// Returns whether the priors are refitted in the present epoch. Before, the rows are still random.
-  [[nodiscard]] bool fits_priors() const noexcept { return epoch > 1 || starts_warm || options.is_warm; }
+  [[nodiscard]] bool fits_priors() const noexcept;
   void refit_priors(Side side);
   /// Returns the mirrors of the epoch `wanted` if they were kept, and otherwise the newest.
   [[nodiscard]] MirrorCopy best_mirrors(std::optional<std::uint32_t> wanted) const;

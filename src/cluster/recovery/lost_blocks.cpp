@@ -67,10 +67,10 @@ class FetchingSolver {
     std::optional<NegativeSamples> samples = samples_;
     if (samples) renumber(samples->lists);
     fixed.samples = samples ? &*samples : nullptr;
-    const std::optional<FactorTable> prior = factors.priors_of(side_, rows);
+    const std::unique_ptr<FactorTable> prior = factors.priors_of(side_, rows);
     const auto ratings = problem_.backend.load_ratings(entries.view());
     RowStore solved(problem_.backend, table_for(problem_.options, rows.size()));
-    MovedSide moved{&solved.buffer(), ratings.get(), entries.view(), prior ? &*prior : nullptr};
+    MovedSide moved{&solved.buffer(), ratings.get(), entries.view(), prior.get()};
     moved.effort = SolveMode::kFromScratch;
     solver_->begin_sweep(problem_.backend, fixed, problem_.options.epochs)
         ->solve(moved, std::array{RowRange{0, entries.rows}});

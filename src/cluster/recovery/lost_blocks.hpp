@@ -30,8 +30,8 @@ struct SpreadFactors {
   std::function<FactorTable(Side side, std::uint32_t block)> read_block{};
   MirrorCopy mirrors{};
   /// Returns the priors of some rows, if their side has any.
-  std::function<std::optional<FactorTable>(Side side, std::span<const RowIndex> rows)> priors_of =
-      [](Side, std::span<const RowIndex>) { return std::nullopt; };
+  std::function<std::unique_ptr<FactorTable>(Side side, std::span<const RowIndex> rows)> priors_of =
+      [](Side, std::span<const RowIndex>) { return nullptr; };
 
   [[nodiscard]] std::vector<RowRange>& lost_rows(Side side) { return lost.at(static_cast<std::size_t>(side)); }
 };

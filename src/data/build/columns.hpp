@@ -71,7 +71,7 @@ class Column {
   /// allows.
   void expect_growth(double progress) {
     constexpr double kMargin = 1.125;
-    const double most = static_cast<double>(space_->budget().memory_bytes / 8 / sizeof(T));
+    const double most = static_cast<double>(space_->budget().memory_bytes) / (8 * sizeof(T));
     const double count = static_cast<double>(memory_.size()) / std::max(progress, 1e-4);
     if (count > static_cast<double>(memory_.capacity()))
       reserve_large(memory_, static_cast<std::size_t>(std::min(kMargin * count, most)));

@@ -154,13 +154,14 @@ const FactorTable* RowPriors::priors_for(const std::vector<RowRange>& own, const
   return &priors_;
 }
 
-std::optional<FactorTable> RowPriors::priors_of(std::span<const RowIndex> rows) {
-  if (!ridge_) return std::nullopt;
+std::unique_ptr<FactorTable> RowPriors::priors_of(std::span<const RowIndex> rows) {
+  if (!ridge_) return nullptr;
   if (std::exchange(is_host_map_stale_, false)) ridge_->download_coefficients(*gpu_, device_ridge());
-  FactorTable priors({static_cast<RowIndex>(rows.size()), shape_.rank, shape_.biases});
+  auto priors =
+      std::make_unique<FactorTable>(TableShape{static_cast<RowIndex>(rows.size()), shape_.rank, shape_.biases});
   for (RowIndex first = 0, end = 0; first < rows.size(); first = end) {
     for (++end; end < rows.size() && rows[end] == rows[end - 1] + 1;) ++end;
-    ridge_->predict({rows[first], rows[end - 1] + 1}, priors, first, strength_);
+    ridge_->predict({rows[first], rows[end - 1] + 1}, *priors, first, strength_);
   }
   return priors;
 }
@@ -176,7 +177,7 @@ void RowPriors::add_to_sums(std::span<const RowIndex> places, std::span<float> s
   if (gpu_ != nullptr) return device_ridge().add_to_sums(places, sums, floats, right);
   std::vector<RowIndex> rows;
   for (const RowIndex place : places) rows.push_back(ridge_->numbers().global(place));
-  const FactorTable priors = priors_of(rows).value();
+  const FactorTable priors = std::move(*priors_of(rows));
   for (RowIndex k = 0; k < rows.size(); ++k) {
     const std::span<float> own = sums.subspan(k * floats, floats);
     const double weight = ridge_->weight(rows[k]);

@@ -70,7 +70,7 @@ class RowPriors {
   [[nodiscard]] const FactorTable* priors_for(const std::vector<RowRange>& own, const LocalRows& numbers = {});
 
   /// Returns the priors of single rows, in their order.
-  [[nodiscard]] std::optional<FactorTable> priors_of(std::span<const RowIndex> rows);
+  [[nodiscard]] std::unique_ptr<FactorTable> priors_of(std::span<const RowIndex> rows);
 
   /// Attaches the priors of the rows `own` to `moved`. They are valid until the next call.
   void attach_to(MovedSide& moved, const std::vector<RowRange>& own, const LocalRows& numbers = {});

@@ -25,6 +25,7 @@ struct WorkersModel {
 
   TrainResult completed_alone() {
     spread->complete_alone({});
+    spread->restore(model);
     TrainResult whole;
     whole.users = model.read_users({0, model.users.rows()});
     whole.items = model.read_items({0, model.items.rows()});
@@ -89,6 +90,7 @@ TEST_P(LostBlocks, ComeFromMirrorsOrAreSolvedAgainByTheRemainingWorkers) {
       ShardPlan plan = shard_plan(*c.data, c.options, two);
       EXPECT_EQ(mine.spread->locate(plan, team),
                 std::ranges::count(before.users.owners, 2U) + std::ranges::count(before.items.owners, 2U));
+      mine.spread->restore(mine.model);
       const std::scoped_lock lock(mutex);
       for (const RowRange rows : owned_rows(plan.users, rank))
         result.users.copy_rows(mine.model.read_users(rows), {0, rows.size()}, rows.begin);

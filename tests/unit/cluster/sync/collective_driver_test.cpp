@@ -230,6 +230,7 @@ TEST(RankDriver, BytesSentWithPartialsAreThosePredictedAndWhatSumsTake) {
   const Rank ranks = 3;
   ShardedOptions layout = test::summed_systems();
   layout.is_partitioned = true;
+  layout.digest_every = 0;  // The prediction leaves out the checksums, which do not grow with the model.
   double sent = 0.0;
   double sent_at_end = 0.0;
   for (const Ended& rank : run_in_layout(data, options, ranks, layout)) {
