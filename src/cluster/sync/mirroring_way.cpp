@@ -108,9 +108,9 @@ class MirroringWay final : public ShardedWay {
     if (table == nullptr || (!is_needed && FactorTable::bytes(table->shape()) > kCheapBytes)) return {};
     if (auto download = table->copy_on_device(true))
       return {0, rows, [download] { return std::make_shared<const FactorTable>(download()); }};
-    const auto copy = std::make_shared<FactorTable>();
+    auto copy = std::make_shared<FactorTable>();
     table->copy_to(*copy);
-    return {0, rows, [copy] { return copy; }};
+    return {0, rows, [taken = std::shared_ptr<const FactorTable>(std::move(copy))] { return taken; }};
   }
 
   [[nodiscard]] MirrorCopy release_mirrors() override {
@@ -179,8 +179,10 @@ class MirroringWay final : public ShardedWay {
     return run_.sharding.home == Side::kUsers && mirrors(Side::kItems).is_complete();
   }
 
-  [[nodiscard]] bool measure_mirrored_ratings(Scorer scorer, const MeasuredPart& part, MetricSums& sums) override {
+  [[nodiscard]] bool measure_mirrored_ratings(const Scorer& given, const MeasuredPart& part,
+                                              MetricSums& sums) override {
     if (!run_.has_mirrors() || is_fetched()) return false;
+    Scorer scorer = given;
     Mirrors& items = mirrors(Side::kItems);
     MeasuredPart& ratings = &part == &run_.test ? mirrored_test_ : mirrored_validation_;
     if (ratings.own == nullptr) ratings.own = &(ratings.taken = items.with_rows_as_items(*part.own));

@@ -54,7 +54,7 @@ class ShardedWay : public TrainingStrategy {
   /// Returns a table of all items if every worker has one, and otherwise null. All workers call this together.
   [[nodiscard]] virtual const RowStore* all_items() { return nullptr; }
   /// Adds the errors of held-out ratings if the mirrors include their items, and returns whether they do.
-  [[nodiscard]] virtual bool measure_mirrored_ratings(Scorer /*scorer*/, const MeasuredPart& /*part*/,
+  [[nodiscard]] virtual bool measure_mirrored_ratings(const Scorer& /*scorer*/, const MeasuredPart& /*part*/,
                                                       MetricSums& /*sums*/) {
     return false;
   }

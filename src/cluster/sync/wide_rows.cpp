@@ -76,9 +76,9 @@ WideRows::WideRows(TrainingRun& run, RowSet chosen) : run_(run), tiles_(run.shar
 std::vector<std::uint32_t> WideRows::tiles_of(std::span<const RowIndex> rows) const {
   const TableShards& shards = run_.plan.of(side_);
   std::vector<std::uint64_t> owned(run_.sharding.ranks);
-  std::vector<std::uint64_t> before;
+  std::vector<std::uint64_t> before(shards.blocks.size());
   for (std::size_t b = 0; b < shards.blocks.size(); ++b)
-    before.push_back(std::exchange(owned[shards.owners[b]], owned[shards.owners[b]] + shards.blocks[b].size()));
+    before[b] = std::exchange(owned[shards.owners[b]], owned[shards.owners[b]] + shards.blocks[b].size());
   constexpr RowIndex kOneInDense = 512;
   constexpr RowIndex kSampledRows = 4096;
   const RowLengths lengths = run_.data.lengths(side_);

@@ -62,7 +62,7 @@ class BatchExchange {
   template <class T>
   std::vector<std::uint32_t> send(std::vector<T>& column) {
     CONCERTO_CHECK(column.size() == keys_.size(), "all workers have the same columns");
-    std::vector<T>& dealt = std::get<std::vector<T>>(dealt_);
+    auto& dealt = std::get<std::vector<T>>(dealt_);
     reserve_large(dealt, column.size());
     dealt.resize(column.size());
     for_each_piece([&](std::span<const std::uint32_t> some, std::size_t piece) {
@@ -132,7 +132,7 @@ void send_to_owners(EntryColumns& entries, Side side, const IdBorders& borders, 
       break;
     }
     std::partial_sum(ends.begin(), ends.end(), ends.begin());
-    const BucketedEntries received{std::move(batch), std::move(ends)};
+    const BucketedEntries received{std::exchange(batch, {}), std::move(ends)};
     for (std::size_t from = 0; from < team.size(); ++from) {
       const EntrySpans some = received.bucket_entries(from);
       own.write(std::exchange(next[from], next[from] + some.items.size()), some);

@@ -372,7 +372,7 @@ class LineSink final : public data::EntrySink {
 void unite_ids(Side side, Lines& file, Lines& more, const Workspace& space) {
   const std::array ranks{file.own_ids(side), more.own_ids(side)};
   LabelColumn all(space);
-  for (const auto& [one, own] : {std::pair(&file, &ranks[0]), {&more, &ranks[1]}}) {
+  for (const auto& [one, own] : {std::pair(&file, &ranks.front()), {&more, &ranks.back()}}) {
     one->labels(side).for_each([&all](std::uint32_t, std::string_view label) { all.append(label); });
     if (one->column(side).is_label) continue;
     for (const std::uint32_t id : own->ids()) all.append(one->column(side).text(id));

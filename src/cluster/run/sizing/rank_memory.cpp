@@ -65,7 +65,7 @@ struct CopiedRows {
     const double arrays = layout.is_partitioned ? 2.0 : (workers > 1 ? 1.0 + 1.0 / workers : 0.0);
     // A tile has its sums, those that come in, and for conjugate gradient a few vectors.
     const std::uint64_t floats =
-        layout.sums_systems ? 2 * solver->sum_floats_per_item() : (shape.biases ? 7 : 4) * shape.rank;
+        layout.sums_systems ? 2 * solver->sum_floats_per_item() : (shape.biases ? 7 : 4) * std::size_t{shape.rank};
     const std::uint64_t tile =
         wide / std::max(kRoundsInFlight, layout.wide_tiles) * (floats + 4 * floats / workers) / shape.rank;
     in_flight = kRoundsInFlight * std::max(tile, static_cast<std::uint64_t>(kUnevenness * arrays * round));

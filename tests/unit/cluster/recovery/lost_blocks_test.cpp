@@ -27,8 +27,8 @@ struct WorkersModel {
     spread->complete_alone({});
     spread->restore(model);
     TrainResult whole;
-    whole.users = model.read_users({0, model.users.rows()});
-    whole.items = model.read_items({0, model.items.rows()});
+    whole.users = model.read_users ? model.read_users({0, model.users.rows()}) : model.users;
+    whole.items = model.read_items ? model.read_items({0, model.items.rows()}) : model.items;
     whole.mean = mean;
     return whole;
   }

@@ -230,11 +230,10 @@ TEST(RankDriver, BytesSentWithPartialsAreThosePredictedAndWhatSumsTake) {
   const Rank ranks = 3;
   ShardedOptions layout = test::summed_systems();
   layout.is_partitioned = true;
-  layout.digest_every = 0;  // The prediction leaves out the checksums, which do not grow with the model.
   double sent = 0.0;
   double sent_at_end = 0.0;
   for (const Ended& rank : run_in_layout(data, options, ranks, layout)) {
-    sent += static_cast<double>(rank.outcome.bytes_sent.back());  // The first epoch also fills the mirrors.
+    sent += static_cast<double>(rank.outcome.bytes_sent.at(1));  // The first and last epochs send more.
     sent_at_end += static_cast<double>(rank.outcome.bytes_sent_at_end);
   }
   const double predicted = ranks * predict_traffic(JobShape(data), options, layout, ranks).sent_bytes;
