@@ -64,7 +64,7 @@ RowPriors::RowPriors(const Dataset& data, Side side, const TrainOptions& options
       rows_(std::move(rows)) {
   const auto& features = options.features[static_cast<std::size_t>(side)];
   if (!features || !takes_priors(options.solver)) return;
-  make_ridge_ = [=, &data](const std::vector<RowRange>& own, const data::Team& team) {
+  make_ridge_ = [=, &data, on_pass = std::move(on_pass)](const std::vector<RowRange>& own, const data::Team& team) {
     return make_regression(data, side, features, options, own, team, on_pass);
   };
   ridge_ = make_ridge_(rows_without(std::vector{RowRange{0, shape_.rows}}, lost), {});

@@ -50,7 +50,8 @@ void rank_users(const Scorer& scorer, const HeldOut& held_out, const CompressedR
   const CompressedRows known = held_out.known.view();
   const std::uint32_t k = sums.longest();
   const std::size_t batch = scorer.ranks_at_once ? users.size() + 1 : users_of_query(k);
-  for (std::size_t begin = 0; begin < std::max<std::size_t>(users.size(), scorer.ranks_at_once); begin += batch) {
+  for (std::size_t begin = 0; begin < std::max<std::size_t>(users.size(), scorer.ranks_at_once ? 1 : 0);
+       begin += batch) {
     TopKQuery query;
     query.queries = scorer.users;
     query.rows = std::span(users).subspan(begin, std::min(batch, users.size() - begin));

@@ -75,8 +75,8 @@ TEST_P(LostBlocks, ComeFromMirrorsOrAreSolvedAgainByTheRemainingWorkers) {
     SCOPED_TRACE(describe(c.layout = layout));
     Ranks run(c, 3);
     run.run();
-    std::vector<TrainResult> parts;
-    for (Rank r = 0; r < 3; ++r) parts.push_back(run.member(r).trainer->finish());
+    std::vector<TrainResult> parts(3);
+    for (Rank r = 0; r < 3; ++r) parts[r] = run.member(r).trainer->finish();
     const TrainResult trained = join_results(parts);
     const ShardPlan& before = run.member(0).trainer->plan();
     TrainResult result = trained;
@@ -111,8 +111,8 @@ TEST_P(LostBlocks, AreMadeAgainByASoleSurvivor) {
     SCOPED_TRACE(describe(c.layout = layout));
     Ranks run(c, 3);
     run.run();
-    std::vector<TrainResult> parts;
-    for (Rank r = 0; r < 3; ++r) parts.push_back(run.member(r).trainer->finish());
+    std::vector<TrainResult> parts(3);
+    for (Rank r = 0; r < 3; ++r) parts[r] = run.member(r).trainer->finish();
     const MirrorCopy mirrors = run.member(1).trainer->result_mirrors();
     const TrainResult result = WorkersModel(c, parts[1], mirrors).completed_alone();
     expect_mirrored_rows(result, join_results(parts), mirrors);

@@ -38,6 +38,7 @@ class OwnRows : public testing::Test {
 
   std::vector<std::unique_ptr<ShardedTrainer>> trainers(const Dataset& data, const SharedHeldOut& test, Rank ranks) {
     std::vector<std::unique_ptr<ShardedTrainer>> made;
+    made.reserve(ranks);
     for (Rank r = 0; r < ranks; ++r) {
       made.push_back(std::make_unique<ShardedTrainer>(*backend_, data, SharedHeldOut(), test, options_, std::nullopt,
                                                       ShardedOptions{r, ranks, 4, 1}));

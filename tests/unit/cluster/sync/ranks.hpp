@@ -121,6 +121,7 @@ class Ranks {
   void run() {
     {
       std::vector<std::jthread> threads;
+      threads.reserve(members_.size());
       for (Member& member : members_) threads.emplace_back([this, &member] { work(member); });
     }
     for (const Member& member : members_) {

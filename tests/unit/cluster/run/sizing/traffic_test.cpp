@@ -19,6 +19,7 @@ Dataset independent_clicks(RowIndex users, RowIndex items, std::size_t count) {
   while (pairs.size() < count)
     pairs.emplace(random.below(users), order[static_cast<std::size_t>(items * std::pow(random.uniform(), 3.0))]);
   std::vector<Entry> entries;
+  entries.reserve(pairs.size());
   for (const auto& [user, item] : pairs) entries.push_back({user, item, 1.0F});
   return dataset_of(users, items, entries, false);
 }
