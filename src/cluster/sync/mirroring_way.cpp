@@ -532,12 +532,15 @@ void MirroringWay::compare_mirrors(std::uint32_t epoch) {
     for (std::uint32_t round = 0; rounds_rows() && round < dealt(side).rounds; ++round)
       add_route(route_of(side, round), copies_of(side));
   }
+  std::vector<std::uint64_t> own;
+  for (const auto* sums : {&sent, &held}) own.append_range(std::views::join(*sums));
+  const auto all = team().gather(own);
   for (const Side side : kSides) {
-    const auto all_sent = team().gather(sent.at(static_cast<std::size_t>(side)));
-    const auto all_held = team().gather(held.at(static_cast<std::size_t>(side)));
+    const std::size_t of_sent = static_cast<std::size_t>(side) * workers;
+    const std::size_t of_held = of_sent + kSides.size() * workers;
     for (const auto [owner, holder] :
          std::views::cartesian_product(std::views::iota(0U, workers), std::views::iota(0U, workers))) {
-      if (all_sent[owner][holder] == all_held[holder][owner]) continue;
+      if (all[owner][of_sent + holder] == all[holder][of_held + owner]) continue;
       const std::string message =
           fmt::format("copies differ: {} that are owned by rank {} have different contents on rank {}", side_name(side),
                       run_.sharding.rank_at(owner), run_.sharding.rank_at(holder));
