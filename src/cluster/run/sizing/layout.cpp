@@ -116,7 +116,7 @@ std::uint32_t choose_rounds(double own_rows, double mirrors, std::uint32_t for_o
 
 void size_rounds(const Config& config, const TrainOptions& options, const JobShape& shape, Thrift thrift,
                  ShardedOptions& layout) {
-  constexpr double kBatchBytes = 16 << 20U;
+  constexpr double kItemBatchBytes = 16 << 20U;
   const RowIndex home = shape.of(layout.home).rows;
   const RowIndex other = shape.of(other_side(layout.home)).rows;
   const double workers = layout.ranks;
@@ -124,7 +124,7 @@ void size_rounds(const Config& config, const TrainOptions& options, const JobSha
   layout.rounds = config.replication.rounds > 0 ? config.replication.rounds : for_overlap;
   if (!layout.is_on_gpus || thrift > 0) {
     const double bytes = static_cast<double>(FactorTable::bytes({shape.of(Side::kItems).rows, options.rank, false}));
-    layout.item_batches = static_cast<std::uint32_t>(std::clamp(bytes / kBatchBytes, 1.0, 2.0 * workers));
+    layout.item_batches = static_cast<std::uint32_t>(std::clamp(bytes / kItemBatchBytes, 1.0, 2.0 * workers));
   }
   if (!options.traits().solves_rows) return;
   const Traffic traffic = predict_traffic(shape, options, layout, layout.ranks);
