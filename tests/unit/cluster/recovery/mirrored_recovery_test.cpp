@@ -68,7 +68,9 @@ class MirroredRecovery : public ::testing::TestWithParam<MirroredJob> {
   /// Expects the run of workers that nothing has disturbed.
   void expect_nothing_lost(const TrainResult& result) const {
     // A new member fits its map of the features anew, and rounding to 8 bits depends on which rows have mirrors.
-    const bool is_exact = c.options.features[0] == nullptr && !c.layout.sends_changes;
+    // With the softmax loss, sums in another order sooner or later change a sampled negative.
+    const bool is_exact =
+        c.options.features[0] == nullptr && !c.layout.sends_changes && c.options.solver != SolverKind::kSoftmax;
     is_exact ? expect_near_run(result, undisturbed(c, 3)) : expect_as_good(result, undisturbed(c, 3), 5e-3);
   }
 
