@@ -30,6 +30,13 @@ class SimulatedGpuTest(SimulatedJobs):
                 self.assertEqual(self.train(3, *settings, *REPLICATED), expected)
                 self.assertEqual(self.train(2, *settings, *REPLICATED, gpu="late,eager_copies"), expected)
 
+    def test_a_worker_without_users_passes_the_items_of_sgd_on(self):
+        self.make_data(users=60, items=40, entries=500)
+        self.train(1, "solver.kind=sgd")
+        expected = self.read("report.json")["final"]["loss"]
+        self.train(2, "solver.kind=sgd")
+        self.assertAlmostEqual(self.read("report.json")["final"]["loss"] / expected, 1, delta=0.1)
+
     @long_only
     def test_sweeps_of_several_rounds_give_the_model_of_one_gpu(self):
         self.make_data(users=26000, items=100, entries=30000)
