@@ -414,8 +414,6 @@ void CudaBackend::sgd_epoch(const SgdStep& step) {
   auto& items = buffer_as<TableBuffer>(step.items);
   CONCERTO_CHECK(!step.objective.is_implicit(), "SGD serves explicit objectives only");
   check_grid(grid, users, items);
-  // A worker passes rows on with their rates, even if it has no interactions with them.
-  for (TableBuffer* table : {&users, &items}) require_accumulators(pool_, stream_, *table);
   if (grid.entries.empty()) return;
   const DecayWeights& weights = decay_weights(pool_, stream_, grid, step.objective.regularization_exponent);
   const SgdSide user_side = load_states(pool_, stream_, step.objective, weights.users, users);
