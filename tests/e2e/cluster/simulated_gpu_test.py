@@ -148,7 +148,6 @@ class SimulatedGpuTest(SimulatedJobs):
                 counts = self.counts_per_epoch(sized(3, long=8), *PRECONDITIONED)
                 self.assertLess(counts["nccl_groups"], 100)
                 self.assertLessEqual(counts["host_agreements"], 2)
-                print(items, counts)
 
     def test_a_job_that_is_accepted_fits(self):
         self.make_data(users=160000, items=4000, entries=300000)
