@@ -159,6 +159,7 @@ void pack_factors(const Stream& stream, const TableBuffer& table, RowRange rows,
 void CudaBackend::pack_rows(const Buffer& buffer, std::span<const RowRun> runs, bool has_rates, float* to) {
   const auto& table = buffer_as<TableBuffer>(&buffer);
   // A worker without interactions has not allocated the rates yet. That changes no value, because they count as 1.
+  // NOLINTNEXTLINE(cppcoreguidelines-pro-type-const-cast)
   if (has_rates) require_accumulators(pool_, stream_, const_cast<TableBuffer&>(table));
   launch_over_runs(stream_, "pack_runs", pack_runs, table.shape, runs, packed_table(table, has_rates), to);
 }
