@@ -148,8 +148,19 @@ void HostCommunicator::run() {
       changed_.wait_until(lock, book_.expire([this](const Record& record) { return awaited_by(record); }));
     }
   }
+  await_headers_after_mismatch();
   close_transport();
   if (book_.failed()) book_.drop_all();
+}
+
+/// The peer learns of a disagreement from this worker's header, and closing discards what has not been written.
+void HostCommunicator::await_headers_after_mismatch() {
+  const std::optional<CommFailure> failure = book_.failure();
+  if (!failure || failure->failure.kind != FailureKind::kMismatch) return;
+  const auto is_untold = [this](Rank peer) { return !lost_.contains(peer) && peers_[peer].has_unsent_header(); };
+  Lock lock(mutex_);
+  changed_.wait_for(lock, std::chrono::seconds(2),
+                    [&] { return is_closed_ || std::ranges::none_of(std::views::iota(Rank{0}, size_), is_untold); });
 }
 
 std::vector<Rank> HostCommunicator::awaited_by(const Record& record) const {

@@ -67,6 +67,7 @@ class HostCommunicator final : public Communicator, public TransportEvents {
   /// Returns a lost peer for which an operation is waiting.
   [[nodiscard]] std::optional<Rank> missed_peer() const;
   void fail_for_lost_peer(Lock& lock);
+  void await_headers_after_mismatch();
   void close_transport() noexcept;
 
   std::string_view name_;

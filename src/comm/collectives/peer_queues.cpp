@@ -129,6 +129,10 @@ void PeerQueues::reject_message() {
   book_->fail({.failure = {FailureKind::kCorrupt, what}, .suspects = {peer_}});
 }
 
+bool PeerQueues::has_unsent_header() const {
+  return !headers_.empty() || std::ranges::contains(in_transport_, MessageKind::kHeader, &Outbound::kind);
+}
+
 std::vector<Record> PeerQueues::waiting() const {
   std::vector<Record> records;
   const auto add = [&](const auto& queue) {

@@ -42,6 +42,7 @@ class PeerQueues {
   void release(std::vector<TransportMessage>& messages);
   /// Returns the operations that are waiting for this peer, in any order and possibly more than once.
   [[nodiscard]] std::vector<Record> waiting() const;
+  [[nodiscard]] bool has_unsent_header() const;
 
   // These follow `TransportEvents`.
   [[nodiscard]] std::span<std::byte> place_for(MessageKind kind, std::size_t bytes);
