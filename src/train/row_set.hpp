@@ -9,6 +9,8 @@
 
 #include "concerto/base/ids.hpp"
 
+#include "base/count_bits.hpp"
+
 namespace concerto {
 
 class RowSet {
@@ -32,7 +34,7 @@ class RowSet {
     return rows;
   }
   [[nodiscard]] RowIndex index(RowIndex row) const noexcept {
-    return before_[row / kBits] + std::popcount(words_[row / kBits] & (bit(row) - 1));
+    return before_[row / kBits] + count_bits(words_[row / kBits] & (bit(row) - 1));
   }
 
  private:

@@ -18,7 +18,7 @@ namespace concerto::cpu {
 [[nodiscard]] constexpr bool should_rotate_for_cg(std::size_t rows, std::size_t fixed_rows, std::size_t width,
                                                   std::uint32_t steps, bool is_preconditioned) noexcept {
   const bool is_affordable = fixed_rows * width <= std::size_t{1} << 26U || rows >= 16 * fixed_rows;
-  return is_affordable && width >= 32 && (steps >= 3 || is_preconditioned) && rows >= 2 * fixed_rows + 256 * width;
+  return is_affordable && width >= 32 && (steps >= 3 || is_preconditioned) && rows >= fixed_rows + 256 * width;
 }
 
 /// Updates `rows` of the target with up to `step.cg_steps` steps of conjugate gradient (Takacs, Pilaszy and Tikk 2011).

@@ -72,8 +72,11 @@ class DistributedFiles {
     File& to = files_[file];
     while (!bytes.empty()) {
       if (offset != to.last.offset + to.last.bytes.size()) end_fragment(file);
-      if (to.last.bytes.empty()) to.last.offset = offset;
       const std::uint64_t end = std::min(to.size, (offset / to.piece_bytes + 1) * to.piece_bytes);
+      if (to.last.bytes.empty()) {
+        to.last.offset = offset;
+        to.last.bytes.reserve(end - offset);
+      }
       const auto some = bytes.first(std::min<std::uint64_t>(bytes.size(), end - offset));
       to.last.bytes.insert(to.last.bytes.end(), some.begin(), some.end());
       bytes = bytes.subspan(some.size());

@@ -13,22 +13,30 @@ namespace {
 
 /// Returns the transpose of the entries in some columns. `place_of` returns a column's row of the result, or kNoRow.
 CompressedMatrix transpose_columns(const CompressedRows& entries, RowIndex rows, const auto& place_of) {
+  // The places of a batch are found first. The loop that visits them is then short, so its cache misses overlap.
+  const auto for_each_kept = [&](const auto& visit) {
+    constexpr EntryIndex kBatch = 4096;
+    std::vector<RowIndex> places(kBatch);
+    RowIndex row = 0;
+    for (EntryIndex first = 0; first < entries.entries(); first += kBatch) {
+      const EntryIndex end = std::min(entries.entries(), first + kBatch);
+      std::ranges::transform(entries.columns.first(end).subspan(first), places.begin(), place_of);
+      for (EntryIndex e = first; e < end; ++e) {
+        while (entries.offsets[row + 1] <= e) ++row;
+        if (places[e - first] != kNoRow) visit(places[e - first], row, e);
+      }
+    }
+  };
   CompressedMatrix result{rows, entries.rows, std::vector<EntryIndex>(std::size_t{rows} + 1), {}, {}};
-  for (const RowIndex column : entries.columns) {
-    if (const RowIndex place = place_of(column); place != kNoRow) ++result.offsets[place + 1];
-  }
+  for_each_kept([&](RowIndex place, RowIndex, EntryIndex) { ++result.offsets[place + 1]; });
   std::partial_sum(result.offsets.begin(), result.offsets.end(), result.offsets.begin());
   result.columns = large_array<RowIndex>(result.offsets.back());
   result.values = large_array<float>(entries.values.empty() ? 0 : result.offsets.back());
   std::vector<EntryIndex> next = result.offsets;
-  for (RowIndex row = 0; row < entries.rows; ++row) {
-    for (EntryIndex e = entries.offsets[row]; e < entries.offsets[row + 1]; ++e) {
-      const RowIndex place = place_of(entries.columns[e]);
-      if (place == kNoRow) continue;
-      if (!entries.values.empty()) result.values[next[place]] = entries.values[e];
-      result.columns[next[place]++] = row;
-    }
-  }
+  for_each_kept([&](RowIndex place, RowIndex row, EntryIndex e) {
+    if (!entries.values.empty()) result.values[next[place]] = entries.values[e];
+    result.columns[next[place]++] = row;
+  });
   return result;
 }
 

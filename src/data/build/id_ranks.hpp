@@ -9,6 +9,7 @@
 
 #include "concerto/base/ids.hpp"
 
+#include "base/count_bits.hpp"
 #include "base/thread_pool.hpp"
 
 namespace concerto {
@@ -52,12 +53,6 @@ class IdRanks {
 
  private:
   enum class Form : std::uint8_t { kAll, kBits, kSorted };
-  /// Works like `std::popcount`, which calls a library unless the program is compiled for newer processors only.
-  [[nodiscard]] static RowIndex count_bits(std::uint64_t bits) noexcept {
-    bits -= bits >> 1U & 0x5555555555555555U;
-    bits = (bits & 0x3333333333333333U) + (bits >> 2U & 0x3333333333333333U);
-    return static_cast<RowIndex>(((bits + (bits >> 4U)) & 0x0f0f0f0f0f0f0f0fU) * 0x0101010101010101U >> 56U);
-  }
   [[nodiscard]] RowIndex sorted_rank(std::uint32_t id) const noexcept;
 
   Form form_ = Form::kAll;

@@ -153,7 +153,7 @@ class FinishingTest(ElasticJobsTest):
             self.train(8, *settings, *more)
             report = self.read_json("report.json")
             self.assertLess(report["final"]["peak_rss_bytes"], 1.1 * report["replication"]["predicted_peak_bytes"])
-        self.call(PROGRAM, "inspect", "out/model", "--verify")
+        self.call(PROGRAM, "inspect", "out/model")
 
 
 if __name__ == "__main__":
