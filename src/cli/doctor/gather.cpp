@@ -201,9 +201,11 @@ void predict_needs(const Config& config, Rank ranks, Facts& facts, std::optional
   if (streams && !fits) facts.memory_needed = memory_to_request(config.data.train, facts.memory_needed);
   facts.memory_of = fmt::format("training with {} factors", fitted.model.rank);
   if (facts.rank == 0) facts.model_size = predict_model_size(data.train, job.options, fitted);
-  // A job prepares text once, so its workers do not hold the whole data set.
+  // A job prepares text once, so its workers do not hold the whole data set. When they check their memory, they have
+  // met the others, which maps more of the program and opens connections.
+  constexpr std::uint64_t kRendezvousBytes = std::uint64_t{16} << 20U;
   describe_sizing(job, ranks, limit > 0 ? limit : available_memory_bytes() + resident_bytes(),
-                  is_prepared ? before + held : before + side_data, ranks == 0 && fits, facts);
+                  before + std::max(is_prepared ? held : 0, side_data + kRendezvousBytes), ranks == 0 && fits, facts);
 }
 
 /// What `check` throws, as text.

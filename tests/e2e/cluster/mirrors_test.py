@@ -1,5 +1,6 @@
 """Jobs in which both matrices are partitioned, and each worker mirrors the rows that its interactions name."""
 import re
+import subprocess
 import unittest
 
 from elastic_jobs import ElasticJobsTest
@@ -41,6 +42,16 @@ class MirrorsTest(ElasticJobsTest):
                 amount, unit = re.search(r"sends about ([\d.]+) (\w+) per epoch", log).groups()
                 sent = self.read_json("report.json")["replication"]["bytes_sent"][-1]
                 self.assertAlmostEqual(sent / (float(amount) * UNITS[unit]), 1, delta=0.15)
+
+    @unittest.skipIf("asan" in str(PROGRAM) or "tsan" in str(PROGRAM), "sanitizers take memory of their own")
+    @long_only
+    def test_the_workers_that_doctor_names_are_enough(self):
+        self.make_data(350000, 350000, 1500000, 0.1)
+        for limit in (110_000_000, 130_000_000):
+            settings = ("model.rank=64", "solver.epochs=1", f"compute.memory_limit_bytes={limit}")
+            done = subprocess.run([PROGRAM, "doctor", "run.toml", *(f"--set={one}" for one in settings)],
+                                  cwd=self.scratch, capture_output=True, text=True, check=False)
+            self.train(int(re.search(r"(\d+)\s+workers\s+are\s+enough", done.stdout)[1]), *settings)
 
     @unittest.skipIf("asan" in str(PROGRAM) or "tsan" in str(PROGRAM), "sanitizers take memory of their own")
     @long_only
