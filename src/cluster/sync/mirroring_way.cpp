@@ -555,8 +555,7 @@ MoveFacts MirroringWay::facts() const {
                                   run_.has_mirrors() ? "their mirrors" : "all workers");
   if (is_fetched()) words += fmt::format(", which are fetched in {} rounds", sharding.fetch_rounds);
   if (wide_) {
-    words += fmt::format("; {} with more than {} interactions are solved from {}", side_name(other_side(sharding.home)),
-                         sharding.wide_above,
+    words += fmt::format("; {} are solved from {}", describe_wide_rows(sharding),
                          wide_->passes() > 1 ? "products"
                          : sampled_.draw     ? "gradients"
                                              : "Gram partials");

@@ -64,6 +64,9 @@ inline constexpr std::uint32_t kPartsPerRank = 2;
 [[nodiscard]] std::uint32_t best_rounds(const TrainOptions& options, RowIndex users, RowIndex items, EntryIndex entries,
                                         Rank ranks);
 
+/// Names the wide rows in a log line or report, as in "items with more than 16 interactions".
+[[nodiscard]] std::string describe_wide_rows(const ShardedOptions& layout);
+
 /// How a trainer reaches the other workers outside the rounds of a sweep. Its calls block the compute thread.
 struct WorkerLink {
   data::Team team;

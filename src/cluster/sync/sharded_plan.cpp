@@ -2,6 +2,8 @@
 #include <algorithm>
 #include <numeric>
 
+#include <fmt/format.h>
+
 #include "cluster/sync/sharded.hpp"
 #include "train/solvers/row_solver.hpp"
 
@@ -22,6 +24,12 @@ ShardPlan shard_plan(const Dataset& data, const TrainOptions& options, const Sha
     return how;
   };
   return plan_shards_after(place(Side::kUsers), place(Side::kItems), lineups, sharding.rounds, sharding.leases);
+}
+
+std::string describe_wide_rows(const ShardedOptions& layout) {
+  const std::string_view side = side_name(other_side(layout.home));
+  return layout.wide_above == 0 ? fmt::format("all {}", side)
+                                : fmt::format("{} with more than {} interactions", side, layout.wide_above);
 }
 
 std::uint32_t best_rounds(const TrainOptions& options, RowIndex users, RowIndex items, EntryIndex entries, Rank ranks) {

@@ -54,7 +54,7 @@ EntryIndex choose_wide_rows(const JobShape& shape, const TrainOptions& options, 
     // A worker keeps its wide rows between rounds, so they must not take more room than its own rows.
     if (layout.fetch_rounds > 0 && traffic.wide_rows * layout.ranks > other.rows)
       return std::numeric_limits<double>::max();
-    double seconds = traffic.sent_bytes / (gpu_link > 0.0 ? gpu_link : kHostBytesPerSecond);
+    double seconds = traffic.bytes_of_epoch() / (gpu_link > 0.0 ? gpu_link : kHostBytesPerSecond);
     if (!layout.has_wide_rows()) return seconds;
     seconds += 2.0 * passes * kSecondsOfExchange * (gpu_link > 0.0 ? kRoundsInFlight : 1);
     const double wide_entries = (1.0 - traffic.narrow_share) * static_cast<double>(shape.entries) / layout.ranks;
@@ -226,11 +226,8 @@ std::string describe_layout(const Config& config, const TrainOptions& options, c
   std::string line = "the factors are partitioned, so each worker holds only its own rows and mirrors";
   if (layout.fetch_rounds > 0)
     line += fmt::format(", which it fetches in {} rounds to save memory", layout.fetch_rounds);
-  if (layout.has_wide_rows()) {
-    line += fmt::format("; {} with more than {} interactions are solved from sums", side_name(other_side(layout.home)),
-                        layout.wide_above);
-  }
-  const double sent = predict_traffic(shape, options, layout, layout.ranks).sent_bytes;
+  if (layout.has_wide_rows()) line += fmt::format("; {} are solved from sums", describe_wide_rows(layout));
+  const double sent = predict_traffic(shape, options, layout, layout.ranks).bytes_of_epoch();
   return fmt::format("{}; a worker sends about {} per epoch", line, bytes_text(static_cast<std::uint64_t>(sent)));
 }
 

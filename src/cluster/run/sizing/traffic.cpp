@@ -100,6 +100,9 @@ Traffic predict_traffic(const JobShape& shape, const TrainOptions& options, cons
     traffic.sent_bytes += sampled * exact_bytes + 2.0 * workers * gram * sizeof(float);
   }
   traffic.sent_bytes *= 1.0 - 1.0 / workers;
+  const bool has_swept_loss = options.preconditions && layout.home == Side::kUsers && !layout.is_on_gpus;
+  if (layout.fetch_rounds > 0 && !has_swept_loss)
+    traffic.loss_bytes = rounds * traffic.other_mirrors * exact_bytes * (1.0 - 1.0 / workers);
   return traffic;
 }
 

@@ -40,7 +40,10 @@ struct Traffic {
   double other_mirrors = 0.0;  ///< The same for the other side.
   double wide_rows = 0.0;      ///< The wide rows that it takes part in.
   double narrow_share = 1.0;   ///< The share of all interactions that belong to narrow rows.
-  double sent_bytes = 0.0;     ///< In an epoch.
+  double sent_bytes = 0.0;     ///< In the sweeps of an epoch.
+  double loss_bytes = 0.0;     ///< For the mirrors that are fetched once more to measure an epoch's loss.
+
+  [[nodiscard]] double bytes_of_epoch() const noexcept { return sent_bytes + loss_bytes; }
 };
 
 /// For the solvers that solve rows.

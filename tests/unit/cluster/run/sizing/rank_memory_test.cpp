@@ -139,7 +139,8 @@ TEST(RankMemory, GivesTheFiguresOfTheSizingGuide) {
                                   JobOfGuide{365'000'000, 365'000'000, 30'000'000'000, 256, 128, 83, 87, 8, 57}}) {
     JobOfShape small(50'000, 1'000, 64);
     small.options.objective.kind = ObjectiveKind::kImplicitUnobserved;
-    small.options.cg_steps = 2;  // as with the preconditioner
+    small.options.preconditions = true;
+    small.options.cg_steps = 2;
     WorkerMemory job(small.config, small.options, small.data, 16);
     job.shape.users = guide.users;
     job.shape.items = guide.items;
