@@ -64,13 +64,13 @@ class ScaleTest(TrainingJobsTest):
         before()
         self.train(workers, *settings, script=f'exec {sys.executable} -S counter.py "$@"')
         counts = [self.read_json(f"counts.{rank}") for rank in range(workers)]
-        # The first worker writes the model's user ids and user features. It also joins the ids and the row lengths for
-        # its machine, in each preparation.
-        model = self.scratch / "out/model"
-        ids = (model / "user_ids.bin").stat().st_size
-        features = sum(file.stat().st_size for file in model.glob("user_*features.bin"))
+        # In each preparation, the first worker joins the row lengths for its machine, and one worker joins the ids.
+        # One also writes the ids of the model.
         preparations = 2 if "solver.refit=true" in settings else 1
-        counts[0]["written"] -= ids + features + preparations * (ids + 8 * workers * USERS_OF_WORKER)
+        counts[0]["written"] -= preparations * 8 * workers * USERS_OF_WORKER
+        ids = (self.scratch / "out/model/user_ids.bin").stat().st_size
+        for _ in range(preparations + 1):
+            max(counts, key=lambda one: one["written"])["written"] -= ids
         return {name: max(one[name] for one in counts) for name in counts[0]}
 
     def expect_no_growth(self, *settings, before=lambda: None):
