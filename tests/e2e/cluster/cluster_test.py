@@ -189,7 +189,8 @@ class ClusterTest(LaunchingTest):
                 self.assert_same_factors(self.files_of_model(), expected)
 
     def test_partials_of_items_are_gathered_where_they_are_fewer_bytes(self):
-        self.run_well("synth", "--users", 20000, "--items", 60, "--entries", 120000, "--rank", 4, "--out", "tall")
+        # With fewer users, their mirrors would take less time than the additional rounds of conjugate gradient.
+        self.run_well("synth", "--users", 50000, "--items", 60, "--entries", 300000, "--rank", 4, "--out", "tall")
         self.run_well("prepare", "tall/train.txt", "--test", "tall/test.txt", "--out", "data/tall")
         report = self.scratch / "report.json"
         for objective, inner in variants(("implicit", "cholesky"), long=[("explicit", "cholesky"), ("explicit", "cg")]):
