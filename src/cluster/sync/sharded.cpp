@@ -10,6 +10,7 @@
 #include "cluster/recovery/lost_blocks.hpp"
 #include "cluster/sync/interactions.hpp"
 #include "cluster/sync/sharded_way.hpp"
+#include "train/features/row_priors.hpp"
 #include "train/metrics/stopwatch.hpp"
 #include "train/solvers/row_solver.hpp"
 #include "train/start.hpp"

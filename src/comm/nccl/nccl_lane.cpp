@@ -34,7 +34,7 @@ NcclLane::~NcclLane() {
   device_.close_stream(stream_);
 }
 
-void NcclLane::call(Status status, const char* action) const {
+void NcclLane::call(nccl::Status status, const char* action) const {
   if (status == Status::kSuccess || status == Status::kInProgress) return;
   throw std::runtime_error(fmt::format("NCCL cannot {}: {}", action, api_.error_string(status)));
 }
