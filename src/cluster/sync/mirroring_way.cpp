@@ -5,6 +5,7 @@
 // In the replicated layout, the mirrors are the whole matrix itself, and each worker computes the rest on its own.
 #include <algorithm>
 #include <array>
+#include <deque>
 #include <numeric>
 #include <optional>
 #include <ranges>
@@ -511,15 +512,16 @@ void MirroringWay::compare_mirrors(std::uint32_t epoch) {
   std::array<std::vector<std::uint64_t>, 2> sent{std::vector<std::uint64_t>(workers),
                                                  std::vector<std::uint64_t>(workers)};
   auto held = sent;
-  const auto add = [&](RowStore& table, std::span<const RowRange> parts, std::vector<std::uint64_t>& sums) {
-    std::ranges::transform(sums, table.digests(parts, run_.is_in_place()), sums.begin(), std::plus());
-  };
+  // A GPU delivers all digests in one wait.
+  std::deque<std::pair<std::vector<std::uint64_t>, std::span<std::uint64_t>>> digests_and_sums;
   const auto add_listed = [&](const RowStore& source, const RowList& rows, std::span<const RowRange> parts,
                               auto& sums) {
     const auto count = static_cast<RowIndex>(rows.size());
     RowStore table = RowStore::zeros(run_.backend, {count, run_.options.rank, run_.objective.biases});
     table.unpack(source.read_listed(rows.rows()).floats().data(), std::array{RowRun{{0, count}}});
-    add(table, parts, sums);
+    std::vector<std::uint64_t>& digests = digests_and_sums.emplace_back(parts.size(), sums).first;
+    if (run_.is_in_place()) return run_.device->measure_digests(table.buffer(), parts, false, digests);
+    digests = table.digests(parts, false);
   };
   for (const Side side : kSides) {
     const auto index = static_cast<std::size_t>(side);
@@ -532,6 +534,8 @@ void MirroringWay::compare_mirrors(std::uint32_t epoch) {
     for (std::uint32_t round = 0; rounds_rows() && round < dealt(side).rounds; ++round)
       add_route(route_of(side, round), copies_of(side));
   }
+  if (run_.is_in_place()) run_.device->finish();
+  for (const auto& [digests, sums] : digests_and_sums) std::ranges::transform(sums, digests, sums.begin(), std::plus());
   std::vector<std::uint64_t> own;
   for (const auto* sums : {&sent, &held}) own.append_range(std::views::join(*sums));
   const auto all = team().gather(own);

@@ -199,7 +199,10 @@ class SimulatedGpuTest(SimulatedJobs):
                 status, log = self.lose_a_worker(settings, ("--max-restarts", 0, "--min-ranks", 2))
                 self.assertEqual(status, 0, log)
                 self.assertEqual(self.read("report.json")["replication"]["ranks"], 2, log)
-                self.assertAlmostEqual(self.read("report.json")["final"]["loss"] / loss, 1, delta=0.05)
+                ratio = self.read("report.json")["final"]["loss"] / loss
+                self.assertLess(ratio, 1.05)
+                # SGD has no replicas before its eighth epoch, and users that are solved exactly have a lower loss.
+                self.assertGreater(ratio, 0.75 if SGD[0] in settings else 0.95)
                 if REPLICATED[0] in settings:
                     self.assertEqual(self.factors(), factors)
 
