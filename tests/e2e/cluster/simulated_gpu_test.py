@@ -180,10 +180,10 @@ class SimulatedGpuTest(SimulatedJobs):
                 finished = self.attempt(workers, *SOFTMAX, *layout, "model.rank=64", gpu=gpu)
                 self.assertRegex(finished.stderr, "needs about .*, but the GPU has only")
 
-    def lose_a_worker(self, settings, launcher):
+    def lose_a_worker(self, settings, launcher, epoch=2):
         arguments, environment = self.job(3, settings, "late", launcher)
         process = self.start(*arguments, environment=environment)
-        seen = self.await_words(process, "epoch 2/")
+        seen = self.await_words(process, f"epoch {epoch}/")
         descendants = [child for guard in children_of(process.pid) for child in (guard, *children_of(guard))]
         (victim,) = [child for child in descendants if is_rank(child, 1)]
         os.kill(victim, signal.SIGKILL)
@@ -196,13 +196,11 @@ class SimulatedGpuTest(SimulatedJobs):
             with self.subTest(settings=settings):
                 settings = (*settings, "solver.epochs=15")
                 factors, loss = self.train(3, *settings)
-                status, log = self.lose_a_worker(settings, ("--max-restarts", 0, "--min-ranks", 2))
+                epoch = 9 if SGD[0] in settings else 2  # SGD sends its first replicas after the eighth epoch.
+                status, log = self.lose_a_worker(settings, ("--max-restarts", 0, "--min-ranks", 2), epoch)
                 self.assertEqual(status, 0, log)
                 self.assertEqual(self.read("report.json")["replication"]["ranks"], 2, log)
-                ratio = self.read("report.json")["final"]["loss"] / loss
-                self.assertLess(ratio, 1.05)
-                # SGD has no replicas before its eighth epoch, and users that are solved exactly have a lower loss.
-                self.assertGreater(ratio, 0.75 if SGD[0] in settings else 0.95)
+                self.assertAlmostEqual(self.read("report.json")["final"]["loss"] / loss, 1, delta=0.05)
                 if REPLICATED[0] in settings:
                     self.assertEqual(self.factors(), factors)
 
