@@ -27,6 +27,7 @@
 #include "concerto/model/factors.hpp"
 #include "concerto/model/objective.hpp"
 
+#include "compute/select_entries.hpp"
 #include "compute/softmax.hpp"
 
 namespace concerto {
@@ -360,6 +361,14 @@ class Backend {
   }
   [[nodiscard]] virtual NegativeSamples read_negatives(const Buffer& negatives) const {
     return dynamic_cast<const HostNegatives&>(negatives).samples;
+  }
+  /// Returns the same anchors with samples of another table, which has `rows` rows. A sampled row r becomes places[r],
+  /// or is dropped if that is `kNoRow`. The places are distinct, and in host memory. A GPU only queues the work.
+  [[nodiscard]] virtual std::unique_ptr<Buffer> renumber_negatives(const Buffer& negatives,
+                                                                   std::span<const RowIndex> places, RowIndex rows) {
+    const NegativeSamples& samples = dynamic_cast<const HostNegatives&>(negatives).samples;
+    const auto place_of = [&](RowIndex /*anchor*/, RowIndex row) { return places[row]; };
+    return load_negatives({samples.anchors, select_entries(samples.lists.view(), rows, place_of)});
   }
   /// A row's result does not depend on the other rows of the step. A GPU may only queue the work, unless the step has
   /// sums.

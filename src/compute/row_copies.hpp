@@ -9,6 +9,7 @@
 #include "concerto/data/id_map.hpp"
 
 #include "compute/backend.hpp"
+#include "compute/select_entries.hpp"
 
 namespace concerto {
 
@@ -25,29 +26,6 @@ void copy_factors(const FactorTable& from, RowIndex row, FactorTable& to, RowInd
 /// Appends a row of `from` to `to`. An index that is out of range, such as `kNoRow`, appends an empty row.
 void append_row(const CompressedRows& from, RowIndex row, CompressedMatrix& to);
 [[nodiscard]] CompressedMatrix gather_rows(const CompressedRows& from, std::span<const RowIndex> rows);
-
-/// Returns a copy in which each nonzero has moved to the column `column_of(row, column)`, or is dropped if that is
-/// `kNoRow`. Each row of the result is sorted by column.
-template <class ColumnOf>
-CompressedMatrix select_entries(const CompressedRows& from, RowIndex columns, ColumnOf column_of) {
-  CompressedMatrix to{from.rows, columns, {0}, {}, {}};
-  to.offsets.reserve(from.rows + std::size_t{1});
-  std::vector<std::pair<RowIndex, float>> own;
-  for (RowIndex row = 0; row < from.rows; ++row) {
-    own.clear();
-    for (EntryIndex e = from.offsets[row]; e < from.offsets[row + 1]; ++e) {
-      if (const RowIndex column = column_of(row, from.columns[e]); column != kNoRow)
-        own.emplace_back(column, from.value(e));
-    }
-    if (!std::ranges::is_sorted(own)) std::ranges::stable_sort(own, {}, &std::pair<RowIndex, float>::first);
-    for (const auto& [column, value] : own) {
-      to.columns.push_back(column);
-      if (!from.values.empty()) to.values.push_back(value);
-    }
-    to.offsets.push_back(to.columns.size());
-  }
-  return to;
-}
 
 /// Returns a copy in which column c has moved to column places[c], or is dropped if that is `kNoRow`.
 [[nodiscard]] CompressedMatrix select_columns(const CompressedRows& from, std::span<const RowIndex> places,

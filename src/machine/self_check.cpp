@@ -396,6 +396,21 @@ class SoftmaxProblem {
     return samples;
   }
 
+  void check_renumbering(Backend& backend, Recorder& recorder) const {
+    recorder.begin("renumber_negatives");
+    std::vector<RowIndex> places(kFixedRows);
+    for (RowIndex row = 0; row < kFixedRows; ++row) places[row] = row % 3 == 0 ? kNoRow : kFixedRows - 1 - row;
+    const auto given = backend.load_negatives(fixed_samples());
+    const CompressedMatrix lists =
+        backend.read_negatives(*backend.renumber_negatives(*given, places, kFixedRows)).lists;
+    std::vector<double> sums(kAnchors);
+    for (RowIndex a = 0; a < kAnchors; ++a) {
+      for (EntryIndex e = lists.offsets[a]; e < lists.offsets[a + 1]; ++e)
+        sums[a] += static_cast<double>(e * lists.columns[e]) * lists.values[e];
+    }
+    recorder.record(sums, 1, 0.0);
+  }
+
   void check_step(Backend& backend, const Buffer& fixed, Side side, Recorder& recorder) const {
     recorder.begin(side == Side::kUsers ? "softmax_step (users)" : "softmax_step (items)");
     const FactorTable start = make_factors(side, ratings_.rows);
@@ -415,8 +430,9 @@ class SoftmaxProblem {
       TileProblem problem;
       problem.negatives = negatives.get();
       problem.terms = terms;
-      if (is_job_) check_partition_kernels(backend, sweep, false, problem, recorder);
-      return;
+      if (!is_job_) return;
+      check_partition_kernels(backend, sweep, false, problem, recorder);
+      return check_renumbering(backend, recorder);
     }
     recorder.begin("entry_loss");
     recorder.record(backend.entry_loss(*ratings, rows, *upload(backend, start), fixed, objective));

@@ -1,5 +1,7 @@
 // The softmax loss: steps against given negatives, the sampling of negatives, and the loss.
+#include <map>
 #include <numeric>
+#include <ranges>
 
 #include "backends_under_test.hpp"
 #include "problems.hpp"
@@ -203,6 +205,31 @@ TEST_P(Softmax, ASmallPoolIsTakenWhole) {
       const CompressedMatrix lists = one.draw(backend, 15).lists;
       EXPECT_EQ(lists.columns, one.pool);
       EXPECT_EQ(lists.values, one.weights);
+      return Outcome{};
+    });
+  }
+}
+
+TEST_P(Softmax, RenumberedSamplesKeepTheirWeightsAndAscend) {
+  for (const RowIndex rows : {1U, 40U, 700U}) {
+    const NegativeSamples given = given_samples(rows, 12);
+    std::vector<RowIndex> places(rows);
+    for (RowIndex row = 0; row < rows; ++row) places[row] = row % 5 == 4 ? kNoRow : row * 37 % 701;
+    run_on(GetParam(), [&](Backend& backend) {
+      const auto loaded = backend.load_negatives(given);
+      const NegativeSamples moved = backend.read_negatives(*backend.renumber_negatives(*loaded, places, 701));
+      EXPECT_TRUE(same_bytes(moved.anchors, given.anchors));
+      EXPECT_EQ(moved.lists.column_count, 701U);
+      for (RowIndex a = 0; a < given.lists.rows; ++a) {
+        std::map<RowIndex, float> expected;
+        for (EntryIndex e = given.lists.offsets[a]; e < given.lists.offsets[a + 1]; ++e)
+          expected[places[given.lists.columns[e]]] = given.lists.values[e];
+        expected.erase(kNoRow);
+        EXPECT_TRUE(std::ranges::equal(moved.lists.view().row_columns(a), expected | std::views::keys)) << a;
+        EXPECT_TRUE(std::ranges::equal(moved.lists.view().row_values(a), expected | std::views::values)) << a;
+      }
+      const auto none = backend.renumber_negatives(*loaded, std::vector(rows, kNoRow), 1);
+      EXPECT_TRUE(backend.read_negatives(*none).lists.columns.empty());
       return Outcome{};
     });
   }

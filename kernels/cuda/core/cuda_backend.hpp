@@ -208,6 +208,8 @@ class CudaBackend final : public Backend, public Device {
   [[nodiscard]] std::unique_ptr<Buffer> draw_negatives(const NegativeDraw& draw) override;
   [[nodiscard]] std::unique_ptr<Buffer> load_negatives(NegativeSamples samples) override;
   [[nodiscard]] NegativeSamples read_negatives(const Buffer& buffer) const override;
+  [[nodiscard]] std::unique_ptr<Buffer> renumber_negatives(const Buffer& buffer, std::span<const RowIndex> places,
+                                                           RowIndex rows) override;
   void softmax_step(const SoftmaxStep& step) override;
   void solve_ranges(const SoftmaxStep& step, std::span<const RowRange> ranges) override;
   /// Ignores the step's `rows` and `sums`. Unless `sums` is null, it is device memory that gets the rows' sums.

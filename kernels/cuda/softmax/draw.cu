@@ -1,14 +1,16 @@
-// Samples the negatives for the softmax loss (see `NegativeDraw`).
+// Samples the negatives for the softmax loss (see `NegativeDraw`), and renumbers them for another table.
 //
 // One kernel computes the affinities of all candidates to all anchors, and another samples from them. The running sum
 // of the probabilities is a fixed-point number with 32 fractional bits. It is therefore exact however the threads
 // divide the pool, and its integer part is the position of the next drawn row in the sample.
 #include <algorithm>
 #include <bit>
+#include <vector>
 
 #include "core/shadow.hpp"
 #include "device/launch.cuh"
 #include "softmax/anchors.hpp"
+#include "softmax/sample_search.cuh"
 #include "softmax/score_tile.cuh"
 
 namespace concerto::cuda {
@@ -115,6 +117,43 @@ __global__ void __launch_bounds__(kSampleBlock) sample_candidates(DrawArguments 
     a.lengths[anchor] = static_cast<std::uint32_t>(running >> 32U < longest ? running >> 32U : longest);
 }
 
+struct RowMove {
+  RowIndex from = 0;
+  RowIndex to = 0;
+};
+
+struct RenumberArguments {
+  const RowMove* moves = nullptr;  ///< In ascending order of their new rows.
+  std::uint32_t move_count = 0;
+  std::uint32_t capacity = 0;
+  const std::uint32_t* lengths = nullptr;
+  const RowIndex* rows = nullptr;
+  const float* weights = nullptr;
+  std::uint32_t* new_lengths = nullptr;
+  RowIndex* new_rows = nullptr;
+  float* new_weights = nullptr;
+};
+
+/// Renumbers the sample of one anchor per thread block. Each thread looks up a consecutive range of the moves in the
+/// sample, so the result is in ascending order without sorting.
+__global__ void __launch_bounds__(kSampleBlock) renumber_samples(RenumberArguments a) {
+  const std::uint64_t first = std::uint64_t{blockIdx.x} * a.capacity;
+  const std::uint32_t length = a.lengths[blockIdx.x];
+  const auto begin = static_cast<std::uint32_t>(std::uint64_t{a.move_count} * threadIdx.x / kSampleBlock);
+  const auto end = static_cast<std::uint32_t>(std::uint64_t{a.move_count} * (threadIdx.x + 1) / kSampleBlock);
+  std::uint32_t own = 0;
+  for (std::uint32_t j = begin; j < end; ++j)
+    own += find_in_sample(a.rows + first, length, a.moves[j].from) < length ? 1 : 0;
+  std::uint32_t next = sum_of_threads(own, threadIdx.x);
+  for (std::uint32_t j = begin; j < end; ++j) {
+    const std::uint32_t place = find_in_sample(a.rows + first, length, a.moves[j].from);
+    if (place == length) continue;
+    a.new_rows[first + next] = a.moves[j].to;
+    a.new_weights[first + next++] = a.weights[first + place];
+  }
+  if (threadIdx.x + 1 == kSampleBlock) a.new_lengths[blockIdx.x] = next;
+}
+
 /// Allocates a device array of `size` elements, and queues the upload of `values` into it. Waits only if all staging
 /// buffers are in use.
 template <class T>
@@ -169,6 +208,27 @@ std::unique_ptr<Buffer> CudaBackend::draw_negatives(const NegativeDraw& draw) {
   }
   launch(stream_, "sample_candidates", sample_candidates,
          {.grid_x = anchors, .block = kSampleBlock, .shared_bytes = kSampleBlock * sizeof(std::uint64_t)}, a);
+  return negatives;
+}
+
+std::unique_ptr<Buffer> CudaBackend::renumber_negatives(const Buffer& buffer, std::span<const RowIndex> places,
+                                                        RowIndex rows) {
+  const auto& given = buffer_as<NegativesBuffer>(&buffer);
+  std::vector<RowMove> moves;
+  for (RowIndex row = 0; row < places.size(); ++row) {
+    if (places[row] != kNoRow) moves.push_back({row, places[row]});
+  }
+  std::stable_sort(moves.begin(), moves.end(), [](RowMove one, RowMove other) { return one.to < other.to; });
+  CONCERTO_CHECK(moves.empty() || moves.back().to < rows, "a negative's place is outside the table");
+  const auto uploaded = upload_array_async<RowMove>(pool_, stream_, uploads_, moves, std::bit_ceil(places.size()));
+  auto negatives = std::make_unique<NegativesBuffer>(pool_, given.anchor_count,
+                                                     TableShape{rows, given.fixed.rank, false}, given.capacity);
+  copy_on_device(stream_, negatives->anchors.data(), given.anchors.data(), given.anchors.bytes());
+  launch(stream_, "renumber_samples", renumber_samples,
+         {.grid_x = given.anchor_count, .block = kSampleBlock, .shared_bytes = kSampleBlock * sizeof(std::uint32_t)},
+         RenumberArguments{uploaded.data(), static_cast<std::uint32_t>(moves.size()), given.capacity,
+                           given.lengths.data(), given.rows.data(), given.weights.data(), negatives->lengths.data(),
+                           negatives->rows.data(), negatives->weights.data()});
   return negatives;
 }
 

@@ -5,6 +5,7 @@
 #include "device/launch.cuh"
 #include "softmax/batch.hpp"
 #include "softmax/lane_sum.cuh"
+#include "softmax/sample_search.cuh"
 #include "softmax/score_tile.cuh"
 
 namespace concerto::cuda {
@@ -21,12 +22,8 @@ __device__ __forceinline__ void mask_sampled_positives(const SoftmaxBatch& b, co
   const std::uint32_t length = b.sample_lengths[anchor];
   if (length == 0) return;
   for (std::uint32_t e = threadIdx.x % 32; e < segment.length; e += 32) {
-    const RowIndex column = b.columns[segment.begin + e];
-    std::uint32_t place = 0;
-    for (std::uint32_t size = length; size > 1; size -= size / 2) {
-      if (sample[place + size / 2] <= column) place += size / 2;
-    }
-    if (sample[place] == column) atomicOr(&b.masks[row * (b.capacity / 32) + place / 32], 1U << place % 32);
+    const std::uint32_t place = find_in_sample(sample, length, b.columns[segment.begin + e]);
+    if (place < length) atomicOr(&b.masks[row * (b.capacity / 32) + place / 32], 1U << place % 32);
   }
 }
 

@@ -41,7 +41,8 @@ class FetchingSolver {
     copy_from_host(problem.backend, gram, gram_.resize(gram.size()));
     const SampledRows sampled = solver_->sampled_rows(fixed_side(nullptr), problem.options.epochs);
     if (!sampled.draw) return;
-    samples_ = sampled.draw(problem.backend, RowStore(problem.backend, fetch_(sampled.rows)).buffer());
+    const RowStore pool(problem.backend, fetch_(sampled.rows));
+    samples_ = problem.backend.read_negatives(*sampled.draw(problem.backend, pool.buffer()));
     for (RowIndex& column : samples_->lists.columns) column = sampled.rows[column];
   }
 
@@ -64,9 +65,12 @@ class FetchingSolver {
     };
     renumber(entries);
     FixedSide fixed = fixed_side(&table.buffer());
-    std::optional<NegativeSamples> samples = samples_;
-    if (samples) renumber(samples->lists);
-    fixed.samples = samples ? &*samples : nullptr;
+    std::unique_ptr<Buffer> negatives;
+    if (std::optional<NegativeSamples> samples = samples_) {
+      renumber(samples->lists);
+      negatives = problem_.backend.load_negatives(*std::move(samples));
+    }
+    fixed.samples = negatives.get();
     const std::unique_ptr<FactorTable> prior = factors.priors_of(side_, rows);
     const auto ratings = problem_.backend.load_ratings(entries.view());
     RowStore solved(problem_.backend, table_for(problem_.options, rows.size()));

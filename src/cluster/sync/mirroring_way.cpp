@@ -225,7 +225,9 @@ class MirroringWay final : public ShardedWay {
   SampledRows sampled_;
   RowStore pool_;  ///< The sampled rows.
   RowRoute to_pool_;
-  std::optional<NegativeSamples> samples_;
+  std::unique_ptr<Buffer> samples_;         ///< They refer to `pool_`.
+  std::unique_ptr<Buffer> wide_samples_;    ///< Those that this worker owns. They refer to its own rows.
+  std::unique_ptr<Buffer> narrow_samples_;  ///< They refer to the mirrors.
   std::unique_ptr<RowSweep> sweep_;
 };
 
@@ -316,7 +318,7 @@ std::pair<RowStore*, std::shared_ptr<const std::vector<RowIndex>>> MirroringWay:
 
 void MirroringWay::open_sweep(Side side) {
   sweep_.reset();  // The next one may reuse its memory.
-  samples_.reset();
+  for (auto* samples : {&samples_, &wide_samples_, &narrow_samples_}) samples->reset();
   sampled_ = {};
   side_ = side;
   is_solving_ = false;
@@ -370,19 +372,17 @@ void MirroringWay::begin_solving() {
   const TrainedTable& home = run_.home();
   FixedSide own = whole_fixed_side(run_.data, run_.sharding.home, home.store.buffer());
   own.gram = totals_.floats();
-  NegativeSamples owned;
   if (samples_) {
-    owned = {samples_->anchors, select_entries(samples_->lists.view(), home.entries.rows, [&](RowIndex, RowIndex k) {
-               const RowIndex row = sampled_.rows[k];
-               return has_rows(home.own, {row, row + 1}) ? home.numbers.local(row) : kNoRow;
-             })};
-    own.samples = &owned;
+    std::vector<RowIndex> places = sampled_.rows;
+    for (RowIndex& row : places) row = has_rows(home.own, {row, row + 1}) ? home.numbers.local(row) : kNoRow;
+    wide_samples_ = run_.backend.renumber_negatives(*samples_, places, home.entries.rows);
+    own.samples = wide_samples_.get();
   }
   wide_->begin_sweep(own);
 }
 
-/// Begins a sweep against the mirrors as they are in this round. Samples that are not among them are copied behind
-/// them.
+/// Begins a sweep against the mirrors as they are in this round. Candidates for the samples that are not among them
+/// are copied behind them.
 std::unique_ptr<RowSweep> MirroringWay::begin_rows(std::uint32_t round) {
   const Side side = other_side(side_);
   RowStore& table = copies_of(side);
@@ -392,13 +392,12 @@ std::unique_ptr<RowSweep> MirroringWay::begin_rows(std::uint32_t round) {
   std::vector<RowIndex> slots = sampled_.rows;
   if (run_.has_mirrors()) {
     const std::vector<RowIndex>& held = *mirrors(side).rows(round);
-    RowSet drawn(pool_.shape().rows);
-    drawn.add(samples_->lists.columns);
+    std::ranges::fill(slots, kNoRow);
     std::vector<RowIndex> sources;
     std::vector<RowIndex> targets;
-    for (const RowIndex k : drawn.number()) {
-      const auto found = std::ranges::lower_bound(held, slots[k]);
-      const bool is_held = found != held.end() && *found == slots[k];
+    for (const RowIndex k : sampled_.candidates) {
+      const auto found = std::ranges::lower_bound(held, sampled_.rows[k]);
+      const bool is_held = found != held.end() && *found == sampled_.rows[k];
       slots[k] = static_cast<RowIndex>(is_held ? found - held.begin() : held.size() + sources.size());
       if (is_held) continue;
       sources.push_back(k);
@@ -406,9 +405,9 @@ std::unique_ptr<RowSweep> MirroringWay::begin_rows(std::uint32_t round) {
     }
     table.unpack_listed(pool_.read_listed(pool_.list(sources).rows()).floats().data(), table.list(targets).rows());
   }
-  const NegativeSamples placed{samples_->anchors, select_entries(samples_->lists.view(), table.shape().rows,
-                                                                 [&](RowIndex, RowIndex k) { return slots[k]; })};
-  fixed.samples = &placed;
+  narrow_samples_.reset();  // The next ones may reuse their memory.
+  narrow_samples_ = run_.backend.renumber_negatives(*samples_, slots, table.shape().rows);
+  fixed.samples = narrow_samples_.get();
   return run_.solver()->begin_sweep(run_.backend, fixed, run_.epoch);
 }
 

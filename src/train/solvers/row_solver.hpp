@@ -55,15 +55,17 @@ struct FixedSide {
   std::span<const RowIndex> row_slots{};
   RowLengths moved_lengths{};  ///< The row lengths of the written matrix over all workers, if they are known.
   // A worker of a job has only the rows that its interactions name. It passes what depends on the others:
-  std::span<const float> gram{};             ///< The Gram matrix of all rows, as `Backend::prepare_part` takes it.
-  const NegativeSamples* samples = nullptr;  ///< The result of `SampledRows::draw`, with rows of `table` as columns.
+  std::span<const float> gram{};  ///< The Gram matrix of all rows, as `Backend::prepare_part` takes it.
+  /// The result of `SampledRows::draw`, renumbered for `table`. It must outlive the sweep.
+  const Buffer* samples = nullptr;
 };
 
 /// The rows of the fixed matrix that a sweep reads regardless of which rows it solves.
 struct SampledRows {
-  std::vector<RowIndex> rows;  ///< In ascending order.
-  /// Draws the samples of the sweep from a table that begins with these rows. Their columns refer to that table.
-  std::function<NegativeSamples(Backend& backend, const Buffer& table)> draw;
+  std::vector<RowIndex> rows;        ///< In ascending order.
+  std::vector<RowIndex> candidates;  ///< The positions in `rows` of those that a sample may contain.
+  /// Draws the samples of the sweep from a table that begins with `rows`. They refer to that table.
+  std::function<std::unique_ptr<Buffer>(Backend& backend, const Buffer& table)> draw;
 };
 
 /// For each item being solved, the summed contribution of the fixed rows (users) that are not in memory. These absent

@@ -171,7 +171,7 @@ class SimulatedGpuTest(SimulatedJobs):
     @long_only
     def test_the_softmax_loss_only_queues_work_and_fits(self):
         self.make_data(users=160000, items=4000, entries=300000)
-        for workers, layout in ((1, ()), (2, PARTITIONED)):
+        for workers, layout in ((1, ()), (2, PARTITIONED), (2, ("replication.collective=grams",))):
             with self.subTest(layout=layout):
                 counts = self.counts_per_epoch(workers, *SOFTMAX, *layout)
                 self.assertLessEqual(counts["synchronizations"], 4)

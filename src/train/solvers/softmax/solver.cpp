@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <functional>
 #include <future>
 #include <map>
 #include <numeric>
@@ -80,14 +81,13 @@ SamplingPlan next_plan(const TrainOptions& options, const FixedSide& fixed, std:
 std::unique_ptr<Buffer> draw_planned(Backend& backend, const TrainOptions& options, SamplingPlan plan, Side side,
                                      std::uint32_t epoch, const Buffer& table, const auto& slot_of) {
   for (std::vector<RowIndex>* rows : {&plan.pool, &plan.clustered})
-    std::ranges::transform(*rows, rows->begin(), slot_of);
+    std::ranges::transform(*rows, rows->begin(), std::cref(slot_of));
   return backend.draw_negatives(
       plan.draw(table, side, negatives_of_epoch(options, epoch), static_cast<float>(temperature_of(options, epoch))));
 }
 
 std::unique_ptr<Buffer> draw_negatives(Backend& backend, const TrainOptions& options, const FixedSide& fixed,
                                        std::uint32_t epoch) {
-  if (fixed.samples != nullptr) return backend.load_negatives(*fixed.samples);
   return draw_planned(backend, options, next_plan(options, fixed, epoch, device_of(backend) != nullptr), fixed.side,
                       epoch, *fixed.table,
                       [&](RowIndex row) { return fixed.row_slots.empty() ? row : fixed.row_slots[row]; });
@@ -102,13 +102,14 @@ class SoftmaxSweep final : public RowSweep {
         fixed_(fixed.table),
         rank_(options.rank),
         terms_(softmax_terms(options, fixed.side == Side::kUsers ? Side::kItems : Side::kUsers, epoch)),
-        negatives_(draw_negatives(backend, options, fixed, epoch)) {}
+        drawn_(fixed.samples != nullptr ? nullptr : draw_negatives(backend, options, fixed, epoch)),
+        negatives_(drawn_ ? drawn_.get() : fixed.samples) {}
 
   /// A sweep keeps its sampled negatives even if their factors change, so there is nothing to adjust.
   [[nodiscard]] bool update(RowRange /*fixed_rows*/, float /*sign*/) override { return true; }
 
   void solve(const MovedSide& moved, std::span<const RowRange> ranges) override {
-    SoftmaxStep step{moved.ratings, fixed_, negatives_.get(), moved.table, {}, terms_};
+    SoftmaxStep step{moved.ratings, fixed_, negatives_, moved.table, {}, terms_};
     if (Device* const device = device_of(backend_); device != nullptr && moved.effort == SolveMode::kEpoch)
       return device->solve_ranges(step, ranges);
     for (const RowRange rows : ranges) {
@@ -139,7 +140,8 @@ class SoftmaxSweep final : public RowSweep {
   const Buffer* fixed_;
   std::uint32_t rank_;
   SoftmaxTerms terms_;
-  std::unique_ptr<Buffer> negatives_;
+  std::unique_ptr<Buffer> drawn_;
+  const Buffer* negatives_;
 };
 
 }  // namespace
@@ -163,11 +165,14 @@ SampledRows SoftmaxSolver::sampled_rows(const FixedSide& fixed, std::uint32_t ep
   if (!rows.empty()) rows.insert(rows.end(), plan.clustered.begin(), plan.clustered.end());
   std::ranges::sort(rows);
   rows.erase(std::ranges::unique(rows).begin(), rows.end());
-  return {rows, [rows, plan, epoch, options = options_, side = fixed.side](Backend& backend, const Buffer& table) {
-            const auto slot_of = [&](RowIndex row) {
-              return static_cast<RowIndex>(std::ranges::lower_bound(rows, row) - rows.begin());
-            };
-            return backend.read_negatives(*draw_planned(backend, options, plan, side, epoch, table, slot_of));
+  const auto slot_of = [rows](RowIndex row) {
+    return static_cast<RowIndex>(std::ranges::lower_bound(rows, row) - rows.begin());
+  };
+  std::vector<RowIndex> candidates(plan.pool.size());
+  std::ranges::transform(plan.pool, candidates.begin(), std::cref(slot_of));
+  return {rows, std::move(candidates),
+          [slot_of, plan, epoch, options = options_, side = fixed.side](Backend& backend, const Buffer& table) {
+            return draw_planned(backend, options, plan, side, epoch, table, slot_of);
           }};
 }
 
@@ -175,7 +180,7 @@ RowIndex SoftmaxSolver::most_sampled_rows(RowIndex fixed_rows) const {
   std::uint32_t negatives = 0;
   for (std::uint32_t epoch = 1; epoch <= options_.epochs; ++epoch)
     negatives = std::max(negatives, negatives_of_epoch(options_, epoch));
-  return std::min(fixed_rows, pool_size_for(fixed_rows, negatives));
+  return std::min(fixed_rows, pool_size_for(fixed_rows, negatives) + 1);  // Rounding may add a row to the pool.
 }
 
 /// Runs a step without negatives. Its sums then do not depend on the factors being solved, so zeros replace them.

@@ -39,8 +39,7 @@ class SoftmaxTiles final : public TileSolver {
 }  // namespace
 
 void SoftmaxSolver::begin_tiles(const FixedSide& own, std::uint32_t epoch, TileInputs& inputs) const {
-  inputs.prepared = inputs.backend->load_negatives(*own.samples);
-  inputs.problem.negatives = inputs.prepared.get();
+  inputs.problem.negatives = own.samples;
   inputs.problem.terms = softmax_terms(options_, Side::kItems, epoch);
 }
 
