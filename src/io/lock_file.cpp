@@ -15,7 +15,9 @@
 
 namespace concerto {
 
-LockFile::LockFile(std::filesystem::path path) : path_(std::move(path)) {
+LockFile::LockFile(std::filesystem::path path, std::optional<std::chrono::milliseconds> patience)
+    : path_(std::move(path)) {
+  const auto begin = std::chrono::steady_clock::now();
   constexpr int kFlags = O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
   for (;;) {
     // NFS can lock a file only if it is open for writing. However, another user's file may be read-only for us.
@@ -23,9 +25,15 @@ LockFile::LockFile(std::filesystem::path path) : path_(std::move(path)) {
     if (descriptor_ < 0) descriptor_ = ::open(path_.c_str(), O_RDONLY | kFlags, 0666);
     if (descriptor_ < 0) return;
     const OpaqueWait wait;
-    while (::flock(descriptor_, LOCK_EX) != 0) {
-      if (errno != EINTR && errno != ESTALE) return;
+    while (::flock(descriptor_, patience ? LOCK_EX | LOCK_NB : LOCK_EX) != 0) {
       if (errno == ESTALE) break;
+      if (errno == EINTR) continue;
+      if (errno != EWOULDBLOCK || !patience) return;
+      if (std::chrono::steady_clock::now() - begin >= *patience) {
+        ::close(std::exchange(descriptor_, -1));  // The file belongs to the holder.
+        return;
+      }
+      std::this_thread::sleep_for(std::chrono::milliseconds(5));
     }
     struct stat held {};
     struct stat there {};

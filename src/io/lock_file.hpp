@@ -3,15 +3,17 @@
 
 #include <chrono>
 #include <filesystem>
+#include <optional>
 
 namespace concerto {
 
 /// Holds an exclusive lock on the file at `path`. The constructor creates the file and blocks until the lock is free,
 /// and the destructor removes the file. The lock is also released if its holder dies. If the file cannot be created or
-/// the file system has no locks, the constructor returns without locking.
+/// the file system has no locks, the constructor returns without locking. So it does after `patience`, if that is
+/// given.
 class LockFile {
  public:
-  explicit LockFile(std::filesystem::path path);
+  explicit LockFile(std::filesystem::path path, std::optional<std::chrono::milliseconds> patience = std::nullopt);
   ~LockFile();
   LockFile(const LockFile&) = delete;
   LockFile& operator=(const LockFile&) = delete;

@@ -194,6 +194,7 @@ void HostCommunicator::fail_for_lost_peer(Lock& lock) {
 
 void HostCommunicator::abort(std::string_view reason) noexcept {
   book_.fail({{FailureKind::kAborted, std::string(reason)}});
+  await_headers_after_mismatch();
   close_transport();
 }
 

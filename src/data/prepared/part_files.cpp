@@ -100,7 +100,8 @@ void PartFiles::read_at(const std::string& name, std::uint64_t offset, std::span
 void PartFiles::assemble(const std::string& name) const {
   const std::vector<std::uint64_t> all = lengths(name);
   if (all.empty() || storage::is_file(directory_ / name)) return;
-  const LockFile lock(directory_ / (name + ".lock"));  // The workers of a machine often need the file at the same time.
+  // The workers of a machine often need the file at the same time. If its writer takes long, each writes a copy.
+  const LockFile lock(directory_ / (name + ".lock"), std::chrono::seconds(5));
   if (storage::is_file(directory_ / name)) return;
   copy_into_file(directory_ / name, std::reduce(all.begin(), all.end()), key_,
                  std::bind_front(&PartFiles::read_at, this, name));

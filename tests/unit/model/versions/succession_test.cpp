@@ -33,6 +33,13 @@ TEST(Succession, AFencedWriterHoldsNobodyUpAndReplacesNothing) {
   EXPECT_TRUE(std::filesystem::exists(of_another_run.folder()));
 }
 
+TEST(Succession, AWaitWithALimitLeavesTheLockToItsHolder) {
+  const TemporaryFolder scratch;
+  const LockFile holder(scratch / "lock");
+  std::optional<LockFile>(std::in_place, scratch / "lock", std::chrono::milliseconds(20)).reset();
+  EXPECT_TRUE(stays_locked(scratch / "lock", {}));
+}
+
 TEST(Succession, ALivingWriterIsWaitedFor) {
   const TemporaryFolder scratch;
   std::optional<StagedFile> report(std::in_place, scratch / "report");
