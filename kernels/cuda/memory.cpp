@@ -182,18 +182,18 @@ std::uint32_t capacity_of(const MemoryShape& shape, RowIndex fixed_rows) {
   return sample_capacity(std::min(shape.negatives + 1, fixed_rows));
 }
 
-/// The negatives of one side, and the memory with which they are drawn (softmax/draw.cu). The pool of candidates may
-/// have one row more than its nominal size.
+/// The negatives of one side, and the memory with which they are drawn (softmax/draw.cu). The rows are those of the
+/// whole job.
 std::uint64_t draw_bytes(const MemoryShape& shape, RowIndex fixed_rows, RowIndex moved_rows) {
   constexpr std::uint64_t kClusteredBytes = 1024;  // for each anchor
   const std::uint64_t anchors = anchors_for(moved_rows);
   const std::uint64_t candidates =
-      std::bit_ceil(std::uint64_t{std::min(fixed_rows, pool_size_for(fixed_rows, shape.negatives) + 1)});
+      std::bit_ceil(std::uint64_t{std::min(fixed_rows, most_candidates(fixed_rows, shape.negatives))});
   const std::uint64_t negatives =
       array_bytes(anchors * stride_of(shape), sizeof(float)) + array_bytes(anchors, sizeof(float)) +
       2 * array_bytes(std::bit_ceil(anchors * capacity_of(shape, fixed_rows)), sizeof(float));
-  // The negatives of the previous sweep are freed only after these have been drawn.
-  return 2 * negatives + 3 * array_bytes(candidates, sizeof(float)) + array_bytes(anchors * candidates, sizeof(float)) +
+  // A worker of a job renumbers them twice, which takes two numbers for each candidate.
+  return 3 * negatives + 7 * array_bytes(candidates, sizeof(float)) + array_bytes(anchors * candidates, sizeof(float)) +
          anchors * kClusteredBytes;
 }
 
@@ -203,8 +203,9 @@ std::uint64_t softmax_batch_bytes(const MemoryShape& shape) {
   const std::uint64_t most = softmax_batch_segments(static_cast<std::uint32_t>(stride_of(shape)), kSoftmaxTile);
   const std::uint64_t segments = std::min(most, pull_segments(shape, most_rows));
   const std::uint64_t rows = std::min<std::uint64_t>(most, most_rows);
-  const std::uint64_t anchors = anchors_for(most_rows);
-  const std::uint64_t capacity = capacity_of(shape, most_rows);
+  const RowIndex rows_of_job = std::max({most_rows, shape.all_users, shape.all_items});
+  const std::uint64_t anchors = anchors_for(rows_of_job);
+  const std::uint64_t capacity = capacity_of(shape, rows_of_job);
   const std::uint64_t words =
       std::min(rows * capacity / 32, std::max<std::uint64_t>(kSoftmaxBatchWords, kMostSegments * capacity / 32));
   return array_bytes(segments * stride_of(shape), sizeof(float)) + array_bytes(rows * stride_of(shape), sizeof(float)) +
@@ -215,8 +216,9 @@ std::uint64_t softmax_batch_bytes(const MemoryShape& shape) {
 
 std::uint64_t solving_bytes(const MemoryShape& shape, std::uint32_t widest) {
   if (shape.solver == MemoryShape::Solver::kSoftmax) {
-    return softmax_batch_bytes(shape) + draw_bytes(shape, shape.users, shape.items) +
-           draw_bytes(shape, shape.items, shape.users);
+    const RowIndex users = std::max(shape.users, shape.all_users);
+    const RowIndex items = std::max(shape.items, shape.all_items);
+    return softmax_batch_bytes(shape) + draw_bytes(shape, users, items) + draw_bytes(shape, items, users);
   }
   std::uint64_t bytes = shape.is_implicit ? gram_bytes(shape) : 0;
   if (is_fused(shape, widest)) {

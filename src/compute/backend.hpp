@@ -413,6 +413,7 @@ struct MemoryShape {
   std::uint32_t negatives = 0;  ///< of the softmax loss
   bool gathers_bf16 = false;    ///< on the CPU
   RowIndex all_users = 0;       ///< of the job, if `users` are only one worker's
+  RowIndex all_items = 0;       ///< The same for `items`.
 };
 
 }  // namespace concerto

@@ -44,9 +44,14 @@ inline constexpr float kLargestExponent = 64.0F;
   return kAtATime * std::clamp<std::uint32_t>(moved_rows / kRowsOfAnchor / kAtATime, 1, 8);
 }
 
-/// Returns the maximum size of the candidate pool that training draws from a matrix with `fixed_rows` rows.
+/// Returns the nominal size of the candidate pool that training draws from a matrix with `fixed_rows` rows.
 [[nodiscard]] constexpr RowIndex pool_size_for(RowIndex fixed_rows, std::uint32_t negatives) noexcept {
   return std::max({16 * negatives, RowIndex{8192}, std::min(fixed_rows / 8, RowIndex{65536})});
+}
+
+/// Rounding may add a row to the nominal size.
+[[nodiscard]] constexpr RowIndex most_candidates(RowIndex fixed_rows, std::uint32_t negatives) noexcept {
+  return pool_size_for(fixed_rows, negatives) + 1;
 }
 
 /// The inputs for sampling negatives. The caller makes all random choices. The arrays are in host memory.

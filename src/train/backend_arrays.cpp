@@ -2,6 +2,7 @@
 #include "train/backend_arrays.hpp"
 
 #include <algorithm>
+#include <bit>
 #include <utility>
 
 #include "base/system/large_array.hpp"
@@ -32,7 +33,8 @@ RowList::RowList(Backend& backend, std::vector<RowIndex> rows) {
   }
   // NOLINTBEGIN(cppcoreguidelines-pro-type-reinterpret-cast): A device allocates and copies words of four bytes.
   static_assert(sizeof(RowIndex) == sizeof(float));
-  on_device_ = device->allocate(rows.size(), "lists of rows");
+  constexpr std::size_t kShortList = std::size_t{1} << 17U;  // Rounding its size up lets the memory pool reuse it.
+  on_device_ = device->allocate(rows.size() < kShortList ? std::bit_ceil(rows.size()) : rows.size(), "lists of rows");
   device->upload({reinterpret_cast<const float*>(rows.data()), rows.size()}, on_device_->floats().data());
   rows_ = {reinterpret_cast<const RowIndex*>(on_device_->floats().data()), rows.size()};
   // NOLINTEND(cppcoreguidelines-pro-type-reinterpret-cast)

@@ -16,6 +16,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/check.hpp"
 #include "cluster/sync/mirrors.hpp"
 #include "cluster/sync/row_rounding.hpp"
 #include "cluster/sync/sharded_way.hpp"
@@ -225,6 +226,7 @@ class MirroringWay final : public ShardedWay {
   SampledRows sampled_;
   RowStore pool_;  ///< The sampled rows.
   RowRoute to_pool_;
+  BackendFloats packed_candidates_{run_.backend, "negatives of the softmax loss"};
   std::unique_ptr<Buffer> samples_;         ///< They refer to `pool_`.
   std::unique_ptr<Buffer> wide_samples_;    ///< Those that this worker owns. They refer to its own rows.
   std::unique_ptr<Buffer> narrow_samples_;  ///< They refer to the mirrors.
@@ -343,7 +345,10 @@ void MirroringWay::open_sweep(Side side) {
                                            run_.epoch);
   }
   if (sampled_.draw) {
-    pool_ = RowStore::zeros(run_.backend, {static_cast<RowIndex>(sampled_.rows.size()), run_.options.rank, false});
+    if (!pool_.exists()) {  // One size serves all sweeps, because a GPU's memory pool reuses only equal sizes.
+      const RowIndex most = run_.solver()->most_sampled_rows(std::max(run_.plan.users.rows, run_.plan.items.rows));
+      pool_ = RowStore::zeros(run_.backend, {most, run_.options.rank, false});
+    }
     to_pool_ = route_to_all(fixed.store, *fixed.shards, run_.sharding, sampled_.rows, pool_);
   }
   rounds_ = plan_rounds({.has_totals = uses_owners_parts() && gram_floats() > 0,
@@ -403,7 +408,10 @@ std::unique_ptr<RowSweep> MirroringWay::begin_rows(std::uint32_t round) {
       sources.push_back(k);
       targets.push_back(slots[k]);
     }
-    table.unpack_listed(pool_.read_listed(pool_.list(sources).rows()).floats().data(), table.list(targets).rows());
+    CONCERTO_CHECK(held.size() + sources.size() <= table.shape().rows, "the candidates do not fit behind the mirrors");
+    float* const packed = packed_candidates_.resize(pool_.shape().rows * pool_.row_floats()).data();
+    if (!sources.empty()) pool_.pack_listed(pool_.list(sources).rows(), packed);
+    table.unpack_listed(packed, table.list(targets).rows());
   }
   narrow_samples_.reset();  // The next ones may reuse their memory.
   narrow_samples_ = run_.backend.renumber_negatives(*samples_, slots, table.shape().rows);

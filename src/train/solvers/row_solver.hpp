@@ -176,7 +176,7 @@ class RowSolver {
   [[nodiscard]] virtual SampledRows sampled_rows(const FixedSide& /*fixed*/, std::uint32_t /*epoch*/) const {
     return {};
   }
-  /// Returns an upper bound on the number of distinct rows in the samples of any epoch.
+  /// Returns an upper bound on the size of `SampledRows::rows` in any epoch.
   [[nodiscard]] virtual RowIndex most_sampled_rows(RowIndex /*fixed_rows*/) const { return 0; }
   /// Writes `sum_floats_per_item()` values for each row of the step, in the layout of `UnloadedRowSums::sums`.
   virtual void sum_entries(Backend& backend, const SumStep& step, const CompressedRows& /*entries*/,

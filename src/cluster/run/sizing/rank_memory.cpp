@@ -70,7 +70,8 @@ struct CopiedRows {
         wide / std::max(kRoundsInFlight, layout.wide_tiles) * (floats + 4 * floats / workers) / shape.rank;
     in_flight = kRoundsInFlight * std::max(tile, static_cast<std::uint64_t>(kUnevenness * arrays * round));
     if (!layout.is_partitioned && !layout.has_wide_rows()) return;
-    samples = 2 * std::uint64_t{solver->most_sampled_rows(std::max(shape.users, shape.items))};
+    // They take room behind both tables of mirrors, and in their own table and its buffer.
+    samples = 4 * std::uint64_t{solver->most_sampled_rows(std::max(shape.users, shape.items))};
     if (!layout.is_partitioned) return;
     home = rows(traffic.home_mirrors, shape.users);
     other = rows(traffic.other_mirrors, shape.items);
@@ -79,7 +80,8 @@ struct CopiedRows {
     has_all_items = layout.home == Side::kUsers && layout.fetch_rounds == 0 && other == shape.items;
   }
 
-  [[nodiscard]] std::uint64_t all() const { return home + other + wide + in_flight + samples; }
+  [[nodiscard]] std::uint64_t in_tables() const { return home + other + wide + samples; }
+  [[nodiscard]] std::uint64_t all() const { return in_tables() + in_flight; }
 
   std::uint64_t home = 0;  ///< Mirrors of the home side.
   std::uint64_t other = 0;
@@ -277,7 +279,11 @@ std::uint64_t extra_device_bytes(const WorkerMemory& job, const ShardedOptions& 
     return sum + row * (2 * std::uint64_t{own.items} + job.shape.users / kBlocksPerTable);
   }
   const CopiedRows copied(job, layout, workers);
-  sum += row * (copied.all() + rows_for_metrics(job, layout, copied)) + 3 * sizeof(RowIndex) * copied.listed;
+  // A table's rows are padded, and have a copy in 16 bits.
+  const std::size_t factor = sizeof(float) + (job.config.compute.gather == "fp32" ? 0 : sizeof(std::uint16_t));
+  const std::uint64_t table_row = FactorTable::padded(own.rank) * factor + sizeof(float);
+  sum += table_row * (copied.in_tables() + rows_for_metrics(job, layout, copied));
+  sum += row * copied.in_flight + 3 * sizeof(RowIndex) * copied.listed;
   if (descends) sum += 2 * row * own.items;  // The parts in flight.
   // Add a copy of the factors from the start of the epoch.
   return sum + row * (has_mirrors(job, layout) ? own.items + copied.lasting : rows);
@@ -359,7 +365,7 @@ MemoryShape WorkerMemory::backend_shape(const ShardedOptions& layout, Rank worke
   // Asynchronous workers keep global row numbers, because blocks change hands while they train.
   if (layout.is_partitioned && !layout.only_concludes)
     own.all_users = std::exchange(own.users, (own.users - 1) / workers + 1);
-  if (has_mirrors(*this, layout)) own.items = (own.items - 1) / workers + 1;
+  if (has_mirrors(*this, layout)) own.all_items = std::exchange(own.items, (own.items - 1) / workers + 1);
   return own;
 }
 

@@ -90,6 +90,10 @@ std::span<const float> new_row_rates() noexcept {
   return kRates;
 }
 
+RowIndex most_clustered_rows() noexcept {
+  return anchors_for(kNoRow) * (1 + kAnchorRounds * kClusteredPerAnchor);
+}
+
 SamplingPlan plan_sampling(const RowLengths& fixed, Side fixed_side, RowIndex moved_rows, std::uint32_t negatives,
                            std::uint64_t seed, std::uint64_t stream) {
   constexpr std::uint64_t kStreamsOfNegatives = std::uint64_t{0x736d} << 48U;

@@ -44,4 +44,7 @@ struct SamplingPlan {
 [[nodiscard]] SamplingPlan plan_sampling(const RowLengths& fixed, Side fixed_side, RowIndex moved_rows,
                                          std::uint32_t negatives, std::uint64_t seed, std::uint64_t stream);
 
+/// Returns the largest size of `SamplingPlan::clustered`.
+[[nodiscard]] RowIndex most_clustered_rows() noexcept;
+
 }  // namespace concerto

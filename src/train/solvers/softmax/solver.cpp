@@ -180,7 +180,7 @@ RowIndex SoftmaxSolver::most_sampled_rows(RowIndex fixed_rows) const {
   std::uint32_t negatives = 0;
   for (std::uint32_t epoch = 1; epoch <= options_.epochs; ++epoch)
     negatives = std::max(negatives, negatives_of_epoch(options_, epoch));
-  return std::min(fixed_rows, pool_size_for(fixed_rows, negatives) + 1);  // Rounding may add a row to the pool.
+  return std::min(fixed_rows, most_candidates(fixed_rows, negatives) + most_clustered_rows());
 }
 
 /// Runs a step without negatives. Its sums then do not depend on the factors being solved, so zeros replace them.
