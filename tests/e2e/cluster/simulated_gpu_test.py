@@ -159,6 +159,16 @@ class SimulatedGpuTest(SimulatedJobs):
                 finished = self.attempt(2, *settings, gpu=f"late,no_kernels,memory={peak}")
                 self.assertRegex(finished.stderr, "needs about .*, but the GPU has only")
 
+    @long_only
+    def test_a_job_of_many_mirrors_fetches_them_before_they_fill_the_gpu(self):
+        self.make_data(users=2000000, items=2000000, entries=16000000)
+        settings = (*PARTITIONED, *IMPLICIT, "model.rank=64", "solver.epochs=1")
+        self.train(4, *settings, gpu="late,no_kernels")
+        peak = self.read("0.json")["peak_bytes"]
+        finished = self.attempt(4, *settings, gpu=f"late,no_kernels,memory={peak - 1}")
+        self.assertRegex(finished.stderr, "fetches in [0-9]+ rounds")
+        self.assertEqual(finished.returncode, 0, finished.stderr)
+
     def test_the_softmax_loss_trains_in_every_layout(self):
         self.make_data()
         settings = (*SOFTMAX, "model.rank=20")
