@@ -264,7 +264,9 @@ void Supervisor::signalled(int number, Tick now) {
   } else if (is_stop_announced_ && stop_signal_ == 0 && (has_published_end_ || phase_ == Phase::kStopping)) {
     stop_signal_ = passed_on;  // all launchers are stopped in turn: others may still be writing the model
   } else if (has_published_end_ || is_gathering()) {
-    leave_peers_at_ = has_published_end_ ? now : now + kCallingOff;
+    // Launcher 0 may hold the store, from which the others have yet to read why the job ends.
+    const bool must_be_heard = options_.node == 0 && !failure_ && ended_nodes_.size() < peers();
+    leave_peers_at_ = has_published_end_ && !must_be_heard ? now : now + kCallingOff;
     // Where all have ended success is decided, and only the store is still held for the others.
     if (ended_nodes_.size() < peers()) {
       fail({options_.node,

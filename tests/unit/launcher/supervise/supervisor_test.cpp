@@ -289,9 +289,14 @@ TEST(Supervisor, InterruptedWhileWaitingForOthersItLeaves) {
   (void)log_of(supervisor);
   Supervisor decided = supervisor;
   supervisor.signalled(SIGINT, Tick{3});
-  EXPECT_THAT(log_of(supervisor), ElementsAre("publish failure",
-                                              "finish 130: interrupted by SIGINT while waiting for "
-                                              "other launchers"));
+  EXPECT_THAT(log_of(supervisor), ElementsAre("publish failure")) << "the others still need its store";
+  Supervisor impatient = supervisor;
+  const auto leaves = ElementsAre("finish 130: interrupted by SIGINT while waiting for other launchers");
+  impatient.signalled(SIGINT, Tick{4});
+  EXPECT_THAT(log_of(impatient), leaves);
+  EXPECT_EQ(supervisor.next_deadline(), Tick{1'003});
+  supervisor.tick(Tick{1'003});
+  EXPECT_THAT(log_of(supervisor), leaves);
   decided.node_ended(2, Tick{3});
   EXPECT_THAT(log_of(decided), IsEmpty());
   decided.signalled(SIGINT, Tick{3});
