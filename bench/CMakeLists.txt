@@ -27,10 +27,6 @@ target_include_directories(bench_exchange PRIVATE ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(bench_exchange PRIVATE concerto_flags concerto_comm_gloo concerto_comm_tls concerto_comm concerto_base
   fmt::fmt)
 
-# Replicators without a network.
-add_executable(bench_replicator replication/replicator_bench.cpp)
-target_include_directories(bench_replicator PRIVATE ${PROJECT_SOURCE_DIR}/tests)
-target_link_libraries(bench_replicator PRIVATE concerto_flags concerto_replication concerto_base benchmark::benchmark)
 
 # A channel over TLS beside a bare stream of the same library.
 add_executable(bench_channel comm/channel_bench.cpp)

@@ -5,26 +5,21 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${state_machine_l
 file(STRINGS ${state_machine_list} state_machines REGEX "^[^#].*[.]cpp$")
 list(TRANSFORM state_machines PREPEND ${PROJECT_SOURCE_DIR}/src/)
 
-concerto_sources(replicator src/cluster/async/replication src/cluster/placement/makespan.cpp
-  src/cluster/placement/placement.cpp)
-concerto_layer(replication ${replicator})
-concerto_layer(node ${state_machines} EXCEPT ${replicator} USES concerto_replication)
-foreach(target concerto_replication concerto_node)  # The simulation has other headers of the same names.
-  target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR}/src/cluster/planted/sound)
-endforeach()
+concerto_layer(node ${state_machines})
+# The simulation has another header of the same name.
+target_include_directories(concerto_node PRIVATE ${PROJECT_SOURCE_DIR}/src/cluster/planted/sound)
 
-concerto_sources(cluster_trainers src/cluster/async/trainer src/cluster/async/epochs/sweep_measures.cpp
-  src/cluster/placement/shard_placement.cpp src/cluster/recovery/holdings.cpp src/cluster/recovery/training_recovery.cpp
-  src/cluster/sync/interactions.cpp src/cluster/sync/mirroring_way.cpp src/cluster/sync/mirrors.cpp
-  src/cluster/sync/rotating_way.cpp src/cluster/sync/routes.cpp src/cluster/sync/sharded.cpp
-  src/cluster/sync/sharded_plan.cpp src/cluster/sync/sharded_way.cpp src/cluster/sync/transfer.cpp
-  src/cluster/sync/wide_rows.cpp src/cluster/recovery/lost_blocks.cpp)
-concerto_layer(cluster_train ${cluster_trainers} USES concerto_train concerto_node concerto_replication)
+set(trainers interactions late_sums mirroring_pieces mirroring_way mirrors rotating_way routes row_codec sharded
+  sharded_plan sharded_way tallies transfer wide_rows)
+list(TRANSFORM trainers REPLACE ".+" "src/cluster/sync/\\0.cpp")
+concerto_sources(cluster_trainers ${trainers} src/cluster/placement/shard_placement.cpp src/cluster/recovery/holdings.cpp
+  src/cluster/recovery/lost_blocks.cpp src/cluster/recovery/training_recovery.cpp)
+concerto_layer(cluster_train ${cluster_trainers} USES concerto_train concerto_node)
 
 set(transports audit embedded etcd gloo nccl tls)
 list(TRANSFORM transports PREPEND src/comm/ OUTPUT_VARIABLE transport_folders)
 concerto_layer(comm src/comm EXCEPT ${transport_folders} USES Threads::Threads)
-concerto_optimize(cluster_train comm replication QUICK -O1)
+concerto_optimize(cluster_train comm QUICK -O1)
 concerto_optimize(node RELEASE -O1 QUICK -Og)
 
 # Transports, stores and the audit log.

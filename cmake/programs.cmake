@@ -10,7 +10,7 @@ concerto_layer(cli src/cli EXCEPT src/cli/main.cpp src/cli/bench src/cli/doctor
   USES concerto_serve concerto_api concerto_bench_runner concerto_doctor
   concerto_runtime concerto_monitor concerto_http CLI11::CLI11 ${spdlog_library} nlohmann_json::nlohmann_json)
 # The linker keeps the first copy of each inline function, so the most optimized libraries come first.
-set(optimized_objects base kernels_cpu train table data serve http recommend model run load machine cluster_train replication comm)
+set(optimized_objects base kernels_cpu train table data serve http recommend model run load machine cluster_train comm)
 list(TRANSFORM optimized_objects REPLACE ".+" "$<TARGET_OBJECTS:concerto_\\0>")
 add_executable(concerto src/cli/main.cpp ${optimized_objects})
 target_link_libraries(concerto PRIVATE concerto_cli)

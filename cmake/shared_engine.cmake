@@ -4,7 +4,7 @@ set(package_folder ${PROJECT_BINARY_DIR}/package)
 
 # The Python module and the launcher call into these libraries, so all their code is included and exported.
 set(exported_layers cli api run recommend load machine settings train kernels_cpu model data table base
-  monitor node replication comm comm_audit comm_embedded comm_etcd comm_gloo comm_tls)
+  monitor node comm comm_audit comm_embedded comm_etcd comm_gloo comm_tls)
 list(TRANSFORM exported_layers PREPEND concerto_)
 list(TRANSFORM exported_layers REPLACE "(.+)" "$<TARGET_OBJECTS:\\1>" OUTPUT_VARIABLE exported_objects)
 

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <variant>
 #include <vector>
@@ -14,6 +15,7 @@
 
 #include "base/result.hpp"
 #include "cluster/membership/heartbeat.hpp"
+#include "cluster/relaxed/piece.hpp"
 
 namespace concerto {
 
@@ -21,14 +23,36 @@ namespace concerto {
 struct ExchangeFacts {
   std::uint64_t operation = 0;
 };
+/// At a relaxed level, an epoch can take several iterations.
+struct Iteration {
+  std::uint32_t number = 1;  ///< It equals the epoch until a deadline is missed.
+  bool is_new = true;        ///< Whether this is the first sweep that the worker does of it.
+  bool is_last = false;
+};
 /// Prepare a sweep, and list its rounds. Compute lane.
 struct BeginSweep {
   std::uint32_t epoch = 1;
   Side side = Side::kItems;
+  std::optional<Iteration> iteration{};  ///< Set at the relaxed levels.
+};
+/// How a step is done at a relaxed level.
+struct StepOrder {
+  std::uint32_t block = 0;  ///< It replaces the round's, because late blocks go first.
+  bool skips = false;
+  bool votes = false;          ///< Whether a tally votes for a barrier, at which the epoch is measured instead.
+  bool is_first = false;       ///< Whether this is the first iteration since the workers connected.
+  std::uint64_t version = 0;   ///< It grows with the position of the round.
+  std::vector<bool> absent{};  ///< By worker, whether the sweep goes on without it.
 };
 /// Do this rank's share of the round. Compute lane.
 struct RunStep {
   StepId step;
+  std::optional<StepOrder> order{};  ///< Set at the relaxed levels.
+};
+/// At the relaxed levels, this replaces ExchangeRows.
+struct SendMessage {
+  Rank to = 0;
+  PeerMessage message;
 };
 /// Exchange the pieces of the round. `operation` numbers what a rank gives to others in the run.
 struct ExchangeRows {
@@ -38,10 +62,13 @@ struct ExchangeRows {
 /// Take up the received pieces of the round. Compute lane.
 struct InstallRows {
   StepId step;
+  std::optional<std::vector<Piece>>
+      pieces{};  ///< Set at the relaxed levels. Late pieces of other rounds are among them.
 };
 /// Measure this rank's share of the epoch's sums. Compute lane.
 struct MeasureEpoch {
   std::uint32_t epoch = 1;
+  bool is_last = false;  ///< At a relaxed level, whether all workers have trained it as the last.
 };
 struct ExchangeSums {
   std::uint64_t operation = 0;
@@ -49,6 +76,7 @@ struct ExchangeSums {
 /// From everybody's sums, alike on all ranks: record the epoch, and go on or stop. Compute lane.
 struct DecideEpoch {
   std::uint32_t epoch = 1;
+  bool is_tallied = false;  ///< At a relaxed level, whether there was no barrier. Training then goes on.
 };
 /// Training is over: make this rank's share of the result from what was kept. Compute lane.
 struct PrepareResult {};
@@ -76,8 +104,8 @@ struct FailRun {
   ErrorReason reason = ErrorReason::kOther;
 };
 using Effect =
-    std::variant<ExchangeFacts, BeginSweep, RunStep, ExchangeRows, InstallRows, MeasureEpoch, ExchangeSums, DecideEpoch,
-                 PrepareResult, ExchangeResult, MeasureResult, TakeResult, MeetAtEnd, FinishRun>;
+    std::variant<ExchangeFacts, BeginSweep, RunStep, ExchangeRows, SendMessage, InstallRows, MeasureEpoch, ExchangeSums,
+                 DecideEpoch, PrepareResult, ExchangeResult, MeasureResult, TakeResult, MeetAtEnd, FinishRun>;
 
 /// The effects of a node, and the numbers of what it gives to others.
 struct EffectList {

@@ -1,42 +1,25 @@
-// The dial: how far behind the serial schedule a step may read.
+// The consistency levels. A level is the number of deadlines in a row that a block or a worker's sum may miss.
 #pragma once
 
-#include <algorithm>
 #include <cstdint>
-
-#include "cluster/version.hpp"
+#include <limits>
 
 namespace concerto {
 
-enum class Level : std::uint8_t {
-  kStrong,    ///< every block that a step reads has lag 0 and nothing newer
-  kBounded,   ///< lag <= max_lag: stale synchronous parallel
-  kEventual,  ///< at once
-};
+enum class Level : std::uint8_t { kStrong, kBounded, kEventual };
 
-/// Of one table.
+inline constexpr std::uint32_t kAnyMisses = std::numeric_limits<std::uint32_t>::max();
+
+/// The level of one factor matrix.
 struct TableLevel {
   Level level = Level::kEventual;
-  std::uint32_t max_lag = 2;  ///< kBounded
+  std::uint32_t max_lag = 2;  ///< For kBounded.
   friend bool operator==(const TableLevel&, const TableLevel&) = default;
-};
 
-/// By how many sweeps a block of clock `read` is behind `need`, the clock that the serial schedule would show.
-[[nodiscard]] constexpr std::uint32_t lag_of(SweepClock need, SweepClock read) noexcept {
-  return need > read ? need - read : 0;
-}
-
-/// Whether a step that needs `need` may read a block of clock `read`.
-[[nodiscard]] constexpr bool allows(const TableLevel& level, SweepClock need, SweepClock read) noexcept {
-  switch (level.level) {
-    case Level::kStrong:
-      return lag_of(need, read) == 0;
-    case Level::kBounded:
-      return lag_of(need, read) <= level.max_lag;
-    case Level::kEventual:
-      return true;
+  [[nodiscard]] constexpr std::uint32_t most_misses() const noexcept {
+    if (level == Level::kBounded) return max_lag;
+    return level == Level::kStrong ? 0 : kAnyMisses;
   }
-  return false;
-}
+};
 
 }  // namespace concerto

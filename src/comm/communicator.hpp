@@ -25,6 +25,7 @@
 #include "concerto/base/ids.hpp"
 
 #include "base/result.hpp"
+#include "comm/mailbox.hpp"
 
 namespace concerto {
 
@@ -36,7 +37,7 @@ enum class Purpose : std::uint32_t {
   kDataFacts,  ///< what all must know of the data before training
   kResultRows,
   kEndOfTraining,
-  kReadiness,  ///< that all have made ready what they train on without collectives
+  kReadiness,  ///< that all are ready to train
   kModelFiles,
   kPublication,  ///< whether the model is written, and what it was trained on
   kPacing,
@@ -154,6 +155,8 @@ class Communicator {
   /// sizes are compared. Sends and receives may cross each other and operations of all ranks. Other ranks take no part.
   [[nodiscard]] virtual OperationHandle send(const OperationTag& tag, Rank to, std::span<const std::byte> buffer) = 0;
   [[nodiscard]] virtual OperationHandle receive(const OperationTag& tag, Rank from, std::span<std::byte> buffer) = 0;
+
+  [[nodiscard]] virtual Mailbox& mailbox() = 0;
 
   /// Blocks until the operation is done or failed.
   [[nodiscard]] virtual Result<void> wait(const OperationHandle& operation) = 0;

@@ -179,9 +179,6 @@ class Checker {
     if (given(table + ".max_lag") && !is_default && config.level != "bounded") {
       fail(table + ".max_lag", fmt::format("{0}.max_lag needs {0}.level = \"bounded\"", table));
     }
-    if (config.hot.max_lag > 0 && !given(table + ".hot.rows")) {
-      fail(table + ".hot.max_lag", fmt::format("{0}.hot.max_lag needs {0}.hot.rows, a fraction such as 0.01", table));
-    }
   }
 
   void precision() const {
@@ -192,7 +189,6 @@ class Checker {
            fmt::format(R"(replication.precision = "int8" cannot be combined with {}; remove one of them)", setting));
     };
     reject(config_.compute.deterministic, "compute.deterministic = true, which needs exact transfers");
-    reject(run.layout == "partitioned", R"(replication.layout = "partitioned", which needs exact transfers)");
     reject(run.collective == "grams", R"(replication.collective = "grams", which sends exact sums)");
   }
 
@@ -204,23 +200,17 @@ class Checker {
     }
     table_level("replication.items", config_.replication.items);
     table_level("replication.users", config_.replication.users);
-    ReplicationConfig run = config_.replication;
-    run.leases_between_epochs |= run.layout == "partitioned" && config_.solver.kind != "sgd" &&
-                                 (given("solver.kind") || config_.model.objective == "implicit");
-    if (!run.is_asynchronous()) {
+    const ReplicationConfig& run = config_.replication;
+    if (!run.may_relax()) {
       const ReplicationConfig usual;
-      need_messages("replication.window_kib", config_.replication.window_kib == usual.window_kib);
-      need_messages("replication.precision", run.precision != "fp32");
-      need_messages("replication.sample_seconds", config_.replication.sample_seconds == usual.sample_seconds);
-      need_messages("replication.items.hot.rows", config_.replication.items.hot.rows == 0.0);
-      need_messages("replication.users.hot.rows", config_.replication.users.hot.rows == 0.0);
-      return;
+      need_messages("replication.window_kib", run.window_kib == usual.window_kib);
+      need_messages("replication.sample_seconds", run.sample_seconds == usual.sample_seconds);
+      need_messages("replication.precision", run.precision != "fp32" || run.placement != "ring");
     }
-    require_no_collectives();
+    if (config_.compute.deterministic && (run.may_relax() || run.placement != "ring")) reject_timing();
   }
 
-  /// What rests on all ranks doing the same at the same time.
-  void require_no_collectives() const {
+  void reject_timing() const {
     const ReplicationConfig& run = config_.replication;
     struct Cause {
       std::string_view key, value, needed;
@@ -228,15 +218,8 @@ class Checker {
     const Cause cause = run.control != "fixed"  ? Cause{"replication.control", run.control, "fixed"}
                         : run.level != "strong" ? Cause{"replication.level", run.level, "strong"}
                                                 : Cause{"replication.placement", run.placement, "ring"};
-    if (config_.compute.deterministic) {
-      fail(cause.key, fmt::format("{} = \"{}\" depends on timing; compute.deterministic = true needs {}", cause.key,
-                                  cause.value, cause.needed));
-    }
-    const std::string needs = fmt::format(" needs {} = \"{}\"", cause.key, cause.needed);
-    if (config_.solver.accelerate && config_.model.objective != "implicit")
-      fail("solver.accelerate", "solver.accelerate" + needs);
-    if (config_.solver.momentum > 0.0) fail("solver.momentum", "solver.momentum" + needs);
-    if (run.collective == "grams") fail("replication.collective", "replication.collective = \"grams\"" + needs);
+    fail(cause.key, fmt::format("{} = \"{}\" depends on timing; compute.deterministic = true needs {}", cause.key,
+                                cause.value, cause.needed));
   }
 
   void cluster() const {

@@ -16,6 +16,10 @@ namespace concerto::config {
 namespace {
 
 [[noreturn]] void reject_unknown(const Entry& entry) {
+  if (entry.name.starts_with("replication.items.hot") || entry.name.starts_with("replication.users.hot"))
+    entry.fail("has been removed, because popular rows are solved from sums at every level; delete it");
+  if (entry.name == "replication.sentinel.max_loss_gap")
+    entry.fail("has been removed, because a worker that has fallen behind catches up before it computes; delete it");
   throw Error(ErrorCode::kBadInput,
               entry.value.is_object() ? fmt::format("unknown table [{}]{}", entry.name, table_hint(entry.name))
                                       : fmt::format("unknown key {}{}", entry.name, key_hint(entry.name)),
@@ -39,12 +43,12 @@ bool is_known_table(const Entry& entry) {
 }
 
 /// Chooses the initial consistency level. With `replication.control = "sentinel"`, the default is "eventual", because
-/// at "strong" replicas have no drift to monitor. With "auto", the run starts at "bounded".
+/// at "strong" replicas have no drift to monitor. With "auto", it is "eventual" unless a bound is given.
 void choose_initial_level(Config& config, bool is_named) {
   ReplicationConfig& run = config.replication;
   if (run.control == "sentinel" && !is_named) run.level = "eventual";
   if (run.control != "auto" || run.level == "bounded") return;
-  run.level = "bounded";
+  run.level = std::ranges::contains(config.named, "replication.max_lag") ? "bounded" : "eventual";
   std::erase(config.named, "replication.level");  // The user did not choose this level.
 }
 

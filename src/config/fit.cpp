@@ -176,8 +176,7 @@ class HyperparameterChooser {
 
  private:
   [[nodiscard]] bool can_use_preconditioned_cg() const {
-    return config::solver_of(config_).kind == SolverKind::kAls && !config_.model.nonnegative &&
-           (!config_.replication.is_asynchronous() || config_.model.objective == "implicit");
+    return config::solver_of(config_).kind == SolverKind::kAls && !config_.model.nonnegative;
   }
 
   [[nodiscard]] double typical_weight() const {

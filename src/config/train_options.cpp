@@ -66,14 +66,13 @@ TrainOptions train_options(const Config& given) {
   options.cg_steps = config.solver.cg_steps;
   options.cg_tolerance = config.solver.cg_tolerance;
   options.accelerate = config.solver.accelerate;
-  const bool shares_sweeps = !config.replication.is_asynchronous() || has_deadlines(options);
   options.preconditions = config.solver.inner == "pcg" && options.solver == SolverKind::kAls && !options.nonnegative;
   if (options.preconditions) {
     options.cg_steps = 2;
     const bool is_turned_off = !config.solver.accelerate && std::ranges::count(config.named, "solver.accelerate") > 0;
-    options.accelerate = shares_sweeps && !is_turned_off && config.solver.momentum == 0.0;
+    options.accelerate = !is_turned_off && config.solver.momentum == 0.0;
   }
-  options.tolerance = shares_sweeps && supports(options.solver, "solver.tolerance") ? config.solver.tolerance : 0.0;
+  options.tolerance = supports(options.solver, "solver.tolerance") ? config.solver.tolerance : 0.0;
   options.threads = config.compute.threads;
   options.slice = config.solver.slice;
   options.momentum = config.solver.momentum;

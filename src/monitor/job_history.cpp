@@ -11,7 +11,6 @@ constexpr std::size_t kMostCurvePoints = 600;
 constexpr std::size_t kMostTimelinePoints = 6'000;  // The total for all workers.
 constexpr std::size_t kMostFormerWorkers = 64;
 constexpr std::size_t kMostEvents = 500;
-constexpr std::size_t kMaxPendingSamples = 8;
 
 /// Downsamples `all`. Divides the range of `position` into `parts` equal intervals, and keeps the first element of each
 /// as well as the very last element.
@@ -87,11 +86,10 @@ void JobHistory::record(WorkerProgress progress) {
   // report is an exception, because the view that includes its worker may not have arrived yet.
   const bool may_be_first = !roster_ || !run_ || is_member(life);
   if (progress.run && may_be_first) record_run(*std::move(progress.run), progress.time);
-  if (progress.sketch) record_sketch(life, *progress.sketch);
   extend_timeline(progress);
   progress.run.reset();
-  progress.sketch.reset();
   workers_[life.first] = std::move(progress);
+  update_consistency();
 }
 
 void JobHistory::record(const EpochPoint& point) {
@@ -114,20 +112,15 @@ void JobHistory::record_run(RunProgress run, double time) {
   run_ = std::move(run);
 }
 
-void JobHistory::record_sketch(const WorkerIncarnation& life, const ReplicaSketch& sketch) {
-  if (!roster_) return;
-  // The numbers of the consistency samples restart after a rollback, so drop this worker's samples with higher numbers.
-  std::erase_if(sketches_, [&](const auto& one) { return one.first > sketch.sample && one.second.contains(life); });
-  std::map<WorkerIncarnation, ReplicaSketch>& of_sample = sketches_[sketch.sample];
-  of_sample[life] = sketch;
-  std::vector<ReplicaSketch> all;
-  for (const RosterMember& member : roster_->members) {
-    const auto found = of_sample.find({member.rank, member.incarnation});
-    if (found == of_sample.end()) break;
-    all.push_back(found->second);
+void JobHistory::update_consistency() {
+  double sum = 0.0;
+  double count = 0.0;
+  for (const auto& [rank, worker] : workers_) {
+    if (!worker.consistency || !is_member({rank, worker.incarnation})) continue;
+    sum += *worker.consistency;
+    count += 1.0;
   }
-  if (all.size() == roster_->members.size() && all.size() == of_sample.size()) consistency_ = estimate_consistency(all);
-  if (sketches_.size() > kMaxPendingSamples) sketches_.erase(sketches_.begin());
+  if (count > 0.0) consistency_ = sum / count;
 }
 
 void JobHistory::extend_timeline(const WorkerProgress& progress) {

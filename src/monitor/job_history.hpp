@@ -16,7 +16,7 @@
 namespace concerto::monitor {
 
 struct WorkerState {
-  WorkerProgress progress;  ///< The latest report, without `run` and `sketch`.
+  WorkerProgress progress;  ///< The latest report, without `run`.
   /// The worker's compute time per unit of work, divided by the median of the other workers.
   std::optional<double> slowdown;
   std::uint32_t restarts = 0;
@@ -81,7 +81,7 @@ class JobHistory {
     return !roster_ || roster_->has(life.first, life.second);
   }
   void record_run(RunProgress run, double time);
-  void record_sketch(const WorkerIncarnation& life, const ReplicaSketch& sketch);
+  void update_consistency();
   void extend_timeline(const WorkerProgress& progress);
 
   std::string job_;
@@ -92,8 +92,6 @@ class JobHistory {
   std::map<Rank, std::pair<std::uint32_t, bool>> restarts_;
   std::map<RosterChange, std::uint32_t> changes_;
   std::optional<RunProgress> run_;
-  /// The workers' sketches for estimating replica consistency, by sample number. Only the last few samples are kept.
-  std::map<std::uint64_t, std::map<WorkerIncarnation, ReplicaSketch>> sketches_;
   std::optional<double> consistency_;
   std::map<std::uint32_t, EpochPoint> curve_;
   std::map<WorkerIncarnation, std::vector<TimelinePoint>> timelines_;

@@ -17,11 +17,6 @@ void visit_fields(EpochPoint& point, const Visit& visit) {
 }
 
 template <class Visit>
-void visit_fields(ReplicaSketch& sketch, const Visit& visit) {
-  visit(sketch.sample, sketch.replica, sketch.owned, sketch.owned_squares);
-}
-
-template <class Visit>
 void visit_fields(RunProgress& run, const Visit& visit) {
   visit(run.epoch, run.epochs, run.interactions, run.epoch_seconds, run.epoch_time, run.checkpoint_time, run.level,
         run.is_synchronous, run.points);
@@ -30,12 +25,12 @@ void visit_fields(RunProgress& run, const Visit& visit) {
 template <class Visit>
 void visit_fields(WorkerProgress& one, const Visit& visit) {
   visit(one.rank, one.incarnation, one.host, one.time, one.compute_seconds, one.waiting_seconds, one.pace,
-        one.staleness, one.bytes_sent, one.resident_bytes, one.sketch, one.run);
+        one.staleness, one.bytes_sent, one.resident_bytes, one.consistency, one.run);
 }
 
 template <class T>
-constexpr bool kHasFields = std::is_same_v<T, EpochPoint> || std::is_same_v<T, ReplicaSketch> ||
-                            std::is_same_v<T, RunProgress> || std::is_same_v<T, WorkerProgress>;
+constexpr bool kHasFields =
+    std::is_same_v<T, EpochPoint> || std::is_same_v<T, RunProgress> || std::is_same_v<T, WorkerProgress>;
 
 template <class T>
 Record to_msgpack_record(T& value) {

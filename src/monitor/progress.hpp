@@ -11,8 +11,6 @@
 
 #include "concerto/base/ids.hpp"
 
-#include "monitor/replica_sketch.hpp"
-
 namespace concerto::monitor {
 
 using NamedValues = std::vector<std::pair<std::string, double>>;
@@ -54,7 +52,7 @@ struct WorkerProgress {
   std::uint32_t staleness = 0;
   std::uint64_t bytes_sent = 0;
   std::uint64_t resident_bytes = 0;
-  std::optional<ReplicaSketch> sketch{};
+  std::optional<double> consistency{};  ///< At a relaxed level, the consistency index of this worker's copies.
   std::optional<RunProgress> run{};
   bool operator==(const WorkerProgress&) const = default;
 };

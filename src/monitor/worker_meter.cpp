@@ -56,10 +56,9 @@ void WorkerMeter::record_staleness(std::uint32_t sweeps) {
   progress_.staleness = sweeps;
 }
 
-void WorkerMeter::record_sketch(const ReplicaSketch& sketch) {
+void WorkerMeter::record_consistency(double index) {
   const std::scoped_lock lock(mutex_);
-  progress_.sketch = sketch;
-  wake_reporter();
+  progress_.consistency = index;
 }
 
 void WorkerMeter::record_epoch(EpochPoint point, std::uint32_t last_epoch) {
@@ -89,7 +88,6 @@ WorkerProgress WorkerMeter::take_report() {
   WorkerProgress progress = progress_;
   progress.time = seconds_since_1970();
   progress.run = run_;
-  progress_.sketch.reset();
   if (!run_.points.empty()) run_.points.erase(run_.points.begin(), run_.points.end() - 1);
   return progress;
 }

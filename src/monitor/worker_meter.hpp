@@ -27,14 +27,14 @@ class WorkerMeter {
   void record_pass(double work);
   void record_bytes_sent(std::uint64_t bytes);
   void record_staleness(std::uint32_t sweeps);
-  void record_sketch(const ReplicaSketch& sketch);
+  void record_consistency(double index);
   /// Records the end of an epoch. A nonzero `last_epoch` replaces the planned number of epochs.
   void record_epoch(EpochPoint point, std::uint32_t last_epoch = 0);
 
   /// Returns the current report, in which `run` is always set. Each evaluated epoch appears in at most one report,
   /// except that the latest one is repeated.
   [[nodiscard]] WorkerProgress take_report();
-  /// Until `stop` is requested, calls `report` after each recorded pass, epoch or sketch, and otherwise every few
+  /// Until `stop` is requested, calls `report` after each recorded pass or epoch, and otherwise every few
   /// seconds. The calls are at least `shortest_pause` apart. That minimum grows with the age of the run, up to two
   /// seconds.
   void report_until(const std::stop_token& stop, std::chrono::milliseconds shortest_pause,

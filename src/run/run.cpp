@@ -66,7 +66,7 @@ void compare_candidates(Run& run, RunDriver& driver, const data::Team& team, con
   Config config = run.config;
   const auto fields = [&config](auto& record) {
     for (auto* keys : {&config.named, &config.unnamed}) record.each(*keys, [&record](auto& key) { record(key); });
-    record(config.model.warm_start, config.replication.leases_between_epochs);
+    record(config.model.warm_start);
   };
   RecordEncoder own;
   fields(own);
@@ -90,14 +90,10 @@ void agree_on_settings(Run& run, RunDriver& driver, const data::Team& team, cons
   const bool decides = team.index() == leader && !run.has_settings;
   const auto resolve = [&](const Log& log) {
     const Dataset& train = run.data->train;
-    driver.adapt_settings();
     run.resolve_defaults_from_data(train, log, run.is_worker ? std::span<const float>() : train.by_user().values);
     run.has_settings = true;
   };
-  if (decides) {
-    driver.adapt_settings();  // This affects the defaults that a checkpoint's settings are compared with.
-    inspect_checkpoints(run);
-  }
+  if (decides) inspect_checkpoints(run);
   if (team.any(decides && run.is_choice_open)) compare_candidates(run, driver, team, stop);
   if (decides) resolve(run.log);
   data::Message decision;

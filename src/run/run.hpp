@@ -103,8 +103,6 @@ class RunDriver {
   [[nodiscard]] virtual std::shared_ptr<LoadedData> load(const data::Team& team, const std::stop_token& stop);
   /// Throws unless all workers have the same data.
   virtual void agree_on_data(const data::Team& /*team*/) {}
-  /// Sets the keys that depend on the team, before other settings are derived from the data.
-  virtual void adapt_settings() {}
   /// Throws Error{kOutOfMemory} if the training does not fit.
   virtual void require_memory();
   /// Runs the epochs, and sets `Run::outcome`. In a job, that includes the refit.

@@ -36,8 +36,6 @@ std::string why_unused_by_solver(const std::string& key, const Config& config, b
                        config::solvers_that_support(row));
   }
   if (key == "solver.cg_steps" && solver.inner != "cg") return fmt::format(R"(with solver.inner = "{}")", solver.inner);
-  if (key == "solver.tolerance" && config.replication.is_asynchronous() && config.model.objective != "implicit")
-    return "in asynchronous training on ratings";
   if (key == "replication.precision" && config.replication.precision == "int8" && chosen.kind == SolverKind::kSgd)
     return R"(with solver.kind = "sgd", which always sends exact values)";
   const bool is_of_cg =

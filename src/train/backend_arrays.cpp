@@ -25,12 +25,16 @@ std::span<float> BackendFloats::resize(std::size_t size) {
   return floats_ = on_device_->floats().first(size);
 }
 
-RowList::RowList(Backend& backend, std::vector<RowIndex> rows) {
+std::span<const float> BackendFloats::view_of_host(std::span<const float> host) {
+  if (device_ == nullptr || host.empty()) return host;
+  device_->upload(host, resize(host.size()).data());
+  return floats_;
+}
+
+RowList::RowList(Backend& backend, std::vector<RowIndex> listed) : on_host_(std::move(listed)), rows_(on_host_) {
   Device* const device = device_of(backend);
-  if (device == nullptr || rows.empty()) {
-    rows_ = on_host_ = std::move(rows);
-    return;
-  }
+  const std::span<const RowIndex> rows = on_host_;
+  if (device == nullptr || rows.empty()) return;
   // NOLINTBEGIN(cppcoreguidelines-pro-type-reinterpret-cast): A device allocates and copies words of four bytes.
   static_assert(sizeof(RowIndex) == sizeof(float));
   constexpr std::size_t kShortList = std::size_t{1} << 17U;  // Rounding its size up lets the memory pool reuse it.

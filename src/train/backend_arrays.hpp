@@ -19,6 +19,8 @@ class BackendFloats {
 
   /// Changes the size, and returns the array. Its contents are lost if it has never been so large.
   std::span<float> resize(std::size_t size);
+  /// Returns `host` in the backend's memory. A GPU gets a copy in this array.
+  [[nodiscard]] std::span<const float> view_of_host(std::span<const float> host);
   [[nodiscard]] std::span<float> floats() const noexcept { return floats_; }
 
  private:
@@ -33,9 +35,10 @@ class BackendFloats {
 class RowList {
  public:
   RowList() = default;
-  RowList(Backend& backend, std::vector<RowIndex> rows);
+  RowList(Backend& backend, std::vector<RowIndex> listed);
 
   [[nodiscard]] std::span<const RowIndex> rows() const noexcept { return rows_; }
+  [[nodiscard]] std::span<const RowIndex> host_rows() const noexcept { return on_host_; }
   [[nodiscard]] std::size_t size() const noexcept { return rows_.size(); }
 
  private:

@@ -34,30 +34,8 @@ namespace concerto {
   return std::nullopt;
 }
 
-/// Applies the convergence rule to a job whose workers miss deadlines. Such a job's losses are noisy and arrive about
-/// an epoch late, so this predicts the next change from the changes over two epochs, with a safety margin.
-[[nodiscard]] inline bool is_about_to_converge(std::span<const EpochRecord, 4> epochs, double tolerance) {
-  constexpr double kFastestDecay = 0.4;
-  constexpr double kMargin = 0.45;
-  const auto change = [&](std::size_t k) {
-    return std::fabs(epochs[k - 1].loss.value_or(NAN) / epochs[k].loss.value_or(NAN) - 1.0);
-  };
-  const double recent = change(2) + change(3);
-  const double before = change(1) + change(2);
-  if (!(recent <= before)) return false;
-  const double decay = recent > kFastestDecay * before ? recent / before : kFastestDecay;
-  return recent * decay * decay / (1.0 + decay) < kMargin * tolerance;
-}
-
-/// Erases the losses that `converged_epoch` would mistake for convergence. Call this for an unconverged job whose
-/// workers can miss deadlines, so that a resumed run does not stop merely because a worker once stalled.
-inline void drop_false_convergence(std::span<EpochRecord> epochs, double tolerance) {
-  while (const auto epoch = converged_epoch(epochs, tolerance))
-    std::ranges::find(epochs, *epoch, &EpochRecord::epoch)->loss.reset();
-}
-
 /// Returns the number of epochs after `best` and up to `last` that have a validation score, and thus count for early
-/// stopping. If workers can miss deadlines, an epoch in which some blocks took no part has no score.
+/// stopping. A checkpoint of a job at a relaxed level can have epochs without a score.
 [[nodiscard]] inline std::uint32_t epochs_without_gain(std::span<const EpochRecord> epochs, std::uint32_t best,
                                                        std::uint32_t last) {
   const auto is_unscored = [&](const EpochRecord& one) {

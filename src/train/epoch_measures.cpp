@@ -106,7 +106,7 @@ void EpochMeasures::measure(TrainingStrategy& strategy, MeasurePlan plan, bool s
     measure_loss();
     add_priors_to_loss();
   }
-  run_.swept_loss = {};
+  if (!run_.sharding.is_relaxed) run_.swept_loss = {};  // A row that is skipped keeps its last loss.
   std::size_t at = layout_.segment(run_.sharding.rank);
   put_word(sums_, at,
            (stop ? kStops : 0) | (run_.are_own_finite() ? 0 : kNotFinite) | (wish.is_due ? kStateIsDue : 0) |
@@ -224,7 +224,6 @@ void EpochMeasures::measure_loss() {
 void EpochMeasures::add_priors_to_loss() {
   for (const Side side : {Side::kUsers, Side::kItems}) {
     RowPriors& map = run_.priors(side);
-    if (run_.sharding.only_concludes) map.fit();  // Another trainer ran the epochs.
     const TrainedTable& mine = run_.table(side);
     for (const RowRange rows : summed_rows(mine, mine.own)) {
       const std::size_t at = layout_.penalties(side) + rows.begin / rows_of_sum(run_.plan.of(side)) * sizeof(double);

@@ -4,6 +4,7 @@
 // every rank computes alike.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -68,9 +69,6 @@ struct ShardedOptions {
   /// Since the run was founded; `rank` is a place in the last, which has `ranks`. Empty: ranks are their places.
   std::vector<Lineup> lineups{};
   bool is_elastic = false;  ///< members may change: what that calls for is held
-  /// Epochs are trained elsewhere: there are no tables until adopt(), tie() or suspend(), and nothing that only steps
-  /// need.
-  bool only_concludes = false;
   /// A worker holds only its own rows and mirrors, so the matrices of states and results are partial. SGD partitions
   /// only the home side.
   bool is_partitioned = false;
@@ -87,10 +85,16 @@ struct ShardedOptions {
   std::uint32_t fetch_rounds = 0;
   std::vector<RangeLeases> leases{};  ///< See plan_shards_after.
   bool sends_changes = false;         ///< Whether mirrors get changes of 8 bits instead of exact rows.
+  bool is_leased = false;             ///< Whether blocks move from slow workers to fast ones.
+  bool is_relaxed = false;            ///< Whether the rounds have deadlines.
+  bool sends_halves = false;          ///< Whether rows then travel in 16 bits, unless they travel as changes.
+  std::uint32_t relaxed_rounds =
+      1;  ///< The fewest rounds of rows that a sweep then has. A late worker skips whole rounds.
 
   [[nodiscard]] std::uint32_t rounds_of(Side side) const noexcept {
     if (fetch_rounds > 0) return fetch_rounds;
-    return side == home || other_rounds == 0 ? rounds : other_rounds;
+    const std::uint32_t least = is_relaxed && (side == home || wide_above > 0) ? relaxed_rounds : 1;
+    return std::max(least, side == home || other_rounds == 0 ? rounds : other_rounds);
   }
   [[nodiscard]] bool partitions(Side side, bool solves_rows) const noexcept {
     return is_partitioned && (side == home || solves_rows);

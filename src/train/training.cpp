@@ -109,15 +109,29 @@ ValueRange Training::exchanged_value_range(std::size_t chunks) const {
 }
 
 void Training::begin_sweep(std::uint32_t epoch, Side side) {
+  if (side == Side::kItems) begin_iteration(epoch);
+  open_sweep(epoch, side);
+}
+
+void Training::begin_relaxed_sweep(std::uint32_t epoch, Side side, bool begins_iteration, bool is_last) {
+  run_.options.epochs = is_last ? epoch : max_epochs_;
+  if (is_last) run_.swept_loss = {};
+  if (begins_iteration) begin_iteration(epoch);
+  open_sweep(epoch, side);
+}
+
+void Training::begin_iteration(std::uint32_t epoch) {
+  if (!run_.sharding.is_relaxed || epoch != run_.epoch) epoch_begin_ = Clock::now();
+  if (is_state_deferred_ && start_) publish_deferred_state();
+  if (run_.device != nullptr && (is_distributed() || is_state_deferred_)) start_.emplace(run_);
+  is_epoch_complete_ = false;
+  has_backend_kept_ = false;
+  have_steps_ended_ = false;
+  run_.momentum = epoch < run_.options.epochs && !course_.loss_rose ? run_.options.momentum : 0.0;
+}
+
+void Training::open_sweep(std::uint32_t epoch, Side side) {
   run_.epoch = epoch;
-  if (side == Side::kItems) {
-    epoch_begin_ = Clock::now();
-    if (run_.device != nullptr && (is_distributed() || is_state_deferred_)) start_.emplace(run_);
-    is_epoch_complete_ = false;
-    has_backend_kept_ = false;
-    have_steps_ended_ = false;
-    run_.momentum = epoch < run_.options.epochs && !course_.loss_rose ? run_.options.momentum : 0.0;
-  }
   if (run_.options.accelerate) run_.momentum = run_.solver()->scheduled_momentum(epoch, side);
   const Side changed = run_.options.traits().solves_rows ? side : run_.sharding.home;
   if ((changed == run_.sharding.home || run_.has_mirrors()) && !has_kept_copy(changed))
@@ -132,9 +146,6 @@ MeasurePlan Training::epoch_measure_plan(std::uint32_t epoch) const {
   MeasurePlan plan = plan_measures(options, is_evaluated, run_.test.own != nullptr, run_.validation.own != nullptr);
   plan.has_digests = sharding.ranks > 1 && sharding.digest_every > 0 &&
                      (epoch % sharding.digest_every == 0 || epoch == options.epochs);
-  // After asynchronous training, the loss is always computed, because the run may end before its slowest block reaches
-  // the last epoch.
-  plan.has_loss |= sharding.only_concludes;
   if (is_evaluated && epoch != options.epochs) plan.test_one_in = sampled_one_in(run_.options, run_.test.whole);
   return plan;
 }
@@ -147,7 +158,33 @@ void Training::end_steps() {
   if (!run_.is_in_place() || run_.sharding.ranks == 1) confirm_steps();
 }
 
+bool Training::is_measured_together(std::uint32_t epoch) const {
+  return stops_early() || is_evaluated_epoch(run_.options, epoch);
+}
+
+void Training::set_last_epoch(std::uint32_t epoch, bool is_last) {
+  is_closed_ = is_last;
+  run_.options.epochs = is_last ? epoch : max_epochs_;
+}
+
+void Training::measure_loss(std::uint32_t epoch) {
+  measure(epoch, plan_measures(run_.options, false, false, false), false, {}, false);
+}
+
+void Training::conclude_tallied_epoch(std::uint32_t epoch, bool has_loss) {
+  set_last_epoch(epoch, false);
+  if (!has_loss) measure(epoch, {}, false, {}, false);
+  record_.epoch = epoch;
+  (void)conclude_epoch(epoch);
+  epoch_begin_ = Clock::now();
+}
+
 void Training::measure(std::uint32_t epoch, bool stop, bool adjourn) {
+  end_steps();
+  measure(epoch, epoch_measure_plan(epoch), stop, taker_ != nullptr ? taker_->wish(epoch) : StateWish{}, adjourn);
+}
+
+void Training::measure(std::uint32_t epoch, MeasurePlan plan, bool stop, StateWish wish, bool adjourn) {
   end_steps();
   have_steps_ended_ = false;
   measure_begin_ = Clock::now();
@@ -155,16 +192,19 @@ void Training::measure(std::uint32_t epoch, bool stop, bool adjourn) {
   record_ = {};
   record_.epoch = epoch;
   record_.seconds = seconds_between(epoch_begin_, measure_begin_);
-  MeasurePlan plan = epoch_measure_plan(epoch);
   record_.ranked_one_in = plan.test_one_in;
   if (plan.has_digests) strategy_->compare_mirrors(epoch);
-  measures_.measure(*strategy_, std::move(plan), stop, taker_ != nullptr ? taker_->wish(epoch) : StateWish{}, adjourn);
+  measures_.measure(*strategy_, std::move(plan), stop, wish, adjourn);
 }
 
 bool Training::conclude_epoch(std::uint32_t epoch) {
   const TrainOptions& options = run_.options;
   measures_.compare_digests(epoch);
-  if (adopted_ && !apply_adopted_history(epoch)) return false;
+  for (const Side side : {Side::kUsers, Side::kItems}) {  // A worker may have skipped rows, or whole epochs.
+    TrainedTable& mine = run_.table(side);
+    if (!run_.sharding.is_relaxed) continue;
+    for (const RowRange rows : run_.is_apart(side) ? mine.own : std::vector{mine.all_rows()}) mine.stamp(rows, epoch);
+  }
   if (!measures_.is_finite()) throw diverged_error(options, values_, epoch);
   record_.loss = measures_.loss();
   if (record_.loss && !std::isfinite(*record_.loss)) throw diverged_error(options, values_, epoch);
@@ -190,7 +230,7 @@ bool Training::conclude_epoch(std::uint32_t epoch) {
   was_stopped_ = !is_last && measures_.does_anyone_stop();
   course_.epoch = epoch;
   stopped_early_ = should_stop_early();
-  if (was_stopped_ || phase_ == Phase::kUnmeasured) phase_ = Phase::kOver;
+  if (was_stopped_ || is_closed_) phase_ = Phase::kOver;
 
   record_.eval_seconds = seconds_between(measure_begin_, Clock::now());
   if (options.momentum > 0.0 || (options.tolerance > 0.0 && !is_evaluated_epoch(options, epoch))) {
@@ -199,17 +239,18 @@ bool Training::conclude_epoch(std::uint32_t epoch) {
     record_.eval_seconds -= measures_.loss_seconds();
   }
   course_.epochs.push_back(record_);
-  update_epoch_limit();
+  update_epoch_limit(run_.sharding.is_relaxed);
   if (options.epochs < max_epochs_) record_.last_epoch = options.epochs;
   is_state_deferred_ = measures_.is_state_wanted() && can_defer_checkpoint();
   if (!is_state_deferred_ && (was_stopped_ || measures_.is_state_wanted())) publish_state();
   return !was_stopped_ && !stopped_early_ && !has_converged();
 }
 
-void Training::update_epoch_limit() {
+void Training::update_epoch_limit(bool goes_on) {
   if (is_closed_) return;
   const std::optional<std::uint32_t> converged = converged_epoch(course_.epochs, run_.options.tolerance);
-  run_.options.epochs = converged ? std::min(max_epochs_, std::max(*converged + 1, course_.epoch)) : max_epochs_;
+  run_.options.epochs =
+      converged ? std::min(max_epochs_, std::max(*converged + 1, course_.epoch + (goes_on ? 1 : 0))) : max_epochs_;
 }
 
 bool Training::should_stop_early() const {
@@ -292,8 +333,7 @@ void Training::resume(TrainingState state) {
 }
 
 bool Training::is_best(double score) const {
-  const bool has_no_rival = phase_ == Phase::kUnmeasured && !kept_.is_copied;
-  if (!stops_early() || kept_.epoch == 0 || has_no_rival) return true;
+  if (!stops_early() || kept_.epoch == 0) return true;
   return stop_metrics_.front().higher_is_better() ? score > kept_.score : score < kept_.score;
 }
 
@@ -301,7 +341,7 @@ void Training::keep_as_best(std::uint32_t epoch, double score, std::optional<Met
                             std::optional<MetricValues> validation) {
   kept_.epoch = epoch;
   kept_.score = score;
-  kept_.is_mixed = false;
+  kept_.is_mixed = run_.sharding.is_relaxed && !is_closed_ && run_.options.traits().solves_rows;
   kept_.is_sampled = record_.ranked_one_in > (test ? test->ranked_one_in : 1);
   kept_.test = std::move(test);
   kept_.validation = std::move(validation);
@@ -316,7 +356,7 @@ void Training::keep_as_best(std::uint32_t epoch, double score, std::optional<Met
   for (TrainedTable* table : {&run_.users, &run_.items}) table->kept_clocks = table->clocks;
   // A distributed worker copies the factors to recover from the loss of another worker during the next epoch, which
   // overwrites the host's matrices. A GPU uses `EpochStartCopy` instead.
-  const bool goes_on = epoch < run_.options.epochs && phase_ != Phase::kUnmeasured;
+  const bool goes_on = epoch < run_.options.epochs;
   if (stops_early() || (is_distributed() && goes_on && run_.device == nullptr)) copy_kept_factors();
   run_.kept_mirrors = {};  // Its memory is freed first.
   run_.kept_mirrors = strategy_->copy_mirrors(stops_early() || run_.device != nullptr);
@@ -409,17 +449,6 @@ void Training::apply_result_metrics(const data::Team& team) {
   require_no_collapse(team);
   if (auto test = measures_.test()) kept_.test = std::move(test);
   if (auto validation = measures_.validation()) kept_.validation = std::move(validation);
-}
-
-void Training::keep_unmeasured(std::uint32_t epoch) {
-  kept_ = {};
-  kept_.epoch = epoch;
-  kept_.is_mixed = run_.options.traits().solves_rows;
-  phase_ = Phase::kUnmeasured;
-  for (TrainedTable* table : {&run_.users, &run_.items}) {
-    table->stamp(table->all_rows(), epoch);
-    table->kept_clocks = table->clocks;
-  }
 }
 
 TrainResult Training::finish() {

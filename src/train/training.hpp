@@ -18,7 +18,6 @@
 #include <utility>
 #include <vector>
 
-#include "train/adopted_course.hpp"
 #include "train/epoch_measures.hpp"
 #include "train/epoch_start_copy.hpp"
 #include "train/salvage.hpp"
@@ -53,14 +52,22 @@ class Training {
   [[nodiscard]] std::uint32_t next_epoch() const noexcept {
     return (stopped_early_ || has_converged() || phase_ == Phase::kOver ? max_epochs_ : course_.epoch) + 1;
   }
-  /// Replaces the history with the records of epochs that were trained elsewhere.
-  void adopt_records(std::vector<EpochRecord> epochs) { course_.epochs = std::move(epochs); }
-  /// Provides the history and the best epoch of an asynchronous run. The next call to `conclude_epoch` or `salvage`
-  /// uses them.
-  void adopt_async_history(AdoptedCourse course) { adopted_ = std::move(course); }
 
   /// Starts a sweep over `side`. Each epoch begins with the items.
   void begin_sweep(std::uint32_t epoch, Side side);
+  /// The same at a relaxed level. An epoch can then take several iterations, and a late worker can miss the first sweep
+  /// of one. The workers agree on which iteration is the last.
+  void begin_relaxed_sweep(std::uint32_t epoch, Side side, bool begins_iteration, bool is_last);
+  /// Returns whether an epoch is evaluated or scored, which takes all workers.
+  [[nodiscard]] bool is_measured_together(std::uint32_t epoch) const;
+  /// Computes this worker's part of the loss if the algorithm needs it, and nothing that takes other workers.
+  void measure_loss(std::uint32_t epoch);
+  /// Records an epoch that has ended without a barrier. With `has_loss`, `sums` has the parts of all workers.
+  void conclude_tallied_epoch(std::uint32_t epoch, bool has_loss);
+  /// Declares that the epoch which is measured next is the last, or is not.
+  void set_last_epoch(std::uint32_t epoch, bool is_last);
+  /// Returns whether the next epoch is to be the last, as far as this worker knows.
+  [[nodiscard]] bool is_closing() const noexcept { return course_.epoch + 1 >= run_.options.epochs; }
   /// Ends the steps of an epoch. Copies this worker's rows to the host, or waits for the GPU.
   void end_steps();
   /// Confirms that all workers have ended their steps without a failure. This is needed if NCCL exchanges the factors
@@ -93,20 +100,8 @@ class Training {
   /// Returns the result. May be called only once.
   [[nodiscard]] TrainResult finish();
 
-  /// Keeps the host's current matrices as the result for `epoch`. Their blocks may come from different sweeps, but each
-  /// has completed at least `epoch`. They can still be evaluated later.
-  void keep_unmeasured(std::uint32_t epoch);
-  /// Declares that all blocks kept by `keep_unmeasured` have completed that epoch, and that it was the last one.
-  void mark_last_epoch() {
-    kept_.is_mixed = false;
-    run_.options.epochs = kept_.epoch;
-    is_closed_ = true;
-  }
   /// Returns the epoch that would become the result, or 0 if there is none.
-  [[nodiscard]] std::uint32_t kept_epoch() const noexcept {
-    if (adopted_ && adopted_->best_epoch > 0) return adopted_->best_epoch;
-    return has_facts_ ? kept_.epoch : 0;
-  }
+  [[nodiscard]] std::uint32_t kept_epoch() const noexcept { return has_facts_ ? kept_.epoch : 0; }
 
   // Only the workers of a job call the following functions, as sharded.hpp describes. They are defined with the cluster
   // code, in training_recovery.cpp.
@@ -135,7 +130,7 @@ class Training {
 
  private:
   /// Must have the same values as `Standing::Phase`.
-  enum class Phase : std::uint8_t { kTraining, kUnmeasured, kOver };
+  enum class Phase : std::uint8_t { kTraining, kOver };
 
   /// The epoch that will become the result. Its factors are in the host's matrices. They are copied here if a later
   /// epoch may be worse or may never complete.
@@ -181,7 +176,11 @@ class Training {
   void publish_tables(std::array<TableView, 2> tables);
   [[nodiscard]] bool should_stop_early() const;
   /// Sets `run_.options.epochs` so that, once the loss has converged, the next epoch is the last.
-  void update_epoch_limit();
+  /// With `goes_on`, at least one more epoch is trained.
+  void update_epoch_limit(bool goes_on = false);
+  void begin_iteration(std::uint32_t epoch);
+  void open_sweep(std::uint32_t epoch, Side side);
+  void measure(std::uint32_t epoch, MeasurePlan plan, bool stop, StateWish wish, bool adjourn);
   [[nodiscard]] bool has_converged() const noexcept {
     return course_.epoch == run_.options.epochs && course_.epoch < max_epochs_;
   }
@@ -212,12 +211,6 @@ class Training {
 
   void require_no_collapse(const data::Team& team = {}) const;
 
-  // Defined in adopted_course.cpp.
-  /// Takes over the asynchronous run's history from `adopted_`. Returns true if `conclude_epoch` must still process
-  /// `epoch`, which has just been evaluated, and false if that history already ends training.
-  [[nodiscard]] bool apply_adopted_history(std::uint32_t epoch);
-  void keep_adopted_best(AdoptedCourse& adopted);
-
   TrainingRun& run_;
   TrainingStrategy* strategy_;
   std::uint32_t max_epochs_ = run_.options.epochs;
@@ -241,12 +234,9 @@ class Training {
   std::optional<EpochStartCopy> start_;
   bool is_epoch_complete_ = false;  ///< True once the GPU has finished the epoch's steps, including all exchanges.
   bool is_state_deferred_ = false;
-  std::optional<AdoptedCourse> adopted_;
-  /// The number of users that had to be solved again because the asynchronous run's best epoch lacked them.
-  RowIndex recomputed_users_ = 0;
   bool has_backend_kept_ = false;  ///< True if the backend's matrices hold the factors of the epoch in `kept_`.
   bool was_stopped_ = false;
-  bool is_closed_ = false;
+  bool is_closed_ = false;  ///< True if the workers have agreed that the present epoch is the last.
   bool stopped_early_ = false;
   bool have_steps_ended_ = false;
   bool is_suspended_ = false;  ///< True while all blocks are in the run's `Holdings`, and the matrices are invalid.

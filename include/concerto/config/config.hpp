@@ -139,24 +139,16 @@ struct ComputeConfig {
   std::uint64_t memory_limit_bytes = 0;  ///< of host memory; 0: what the machine has available
 };
 
-/// The rows of a table that have most entries, as blocks of their own.
-struct HotRowsConfig {
-  double rows = 0.0;          ///< their share of the table's rows; 0: none
-  std::uint32_t max_lag = 0;  ///< sweeps that they may be behind, whatever the table's level
-};
-
 /// No step reads a copy that has been further than `max_drift` from its owner's for longer than `within_ms`.
 struct SentinelConfig {
   double max_drift = 0.05;  ///< of a block: |copy - owner's| / |owner's|, in the Frobenius norm
   std::uint32_t within_ms = 2'000;
-  double max_loss_gap = 0.05;  ///< by which a rank's copies may have a higher loss than the owners', as a share
 };
 
 /// Of one table's blocks, where they are read otherwise than those of the run.
 struct TableReplicationConfig {
   std::string level = "same";  ///< "same": as the run's, with its max_lag; "strong", "bounded", "eventual"
   std::uint32_t max_lag = 2;   ///< bounded
-  HotRowsConfig hot{};
 };
 
 /// How copies of factors on several ranks are kept alike.
@@ -176,14 +168,9 @@ struct ReplicationConfig {
   std::string placement = "ring";   ///< who owns a block: "ring", "leased"
   SentinelConfig sentinel{};
   std::string layout = "auto";  ///< where the user factors are: "auto", "replicated", "partitioned"
-  /// Whether leased blocks move between the epochs of synchronous training. This is no key: a job sets it from its
-  /// layout.
-  bool leases_between_epochs = false;
 
-  /// Do ranks train by the asynchronous node, whose level can change? Else by collectives.
-  [[nodiscard]] bool is_asynchronous() const {
-    return level != "strong" || control != "fixed" || (placement != "ring" && !leases_between_epochs);
-  }
+  /// Returns whether the job uses a level other than "strong", or may be told to.
+  [[nodiscard]] bool may_relax() const { return level != "strong" || control != "fixed"; }
 };
 
 /// How ranks reach each other, and when one counts as lost.

@@ -152,8 +152,7 @@ std::optional<double> pace_correction(const RunFacts& facts, const SweepCase& of
 
 bool is_fixed(const LevelRecord& level) {
   const ReplicationConfig& config = level.replication;
-  return config.control == "fixed" && config.placement == "ring" && config.items.hot.rows == 0.0 &&
-         config.users.hot.rows == 0.0;
+  return config.control == "fixed" && config.placement == "ring";
 }
 
 double tolerance_of(const CaseRecord& of, double target_within) {

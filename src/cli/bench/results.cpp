@@ -76,9 +76,7 @@ Json run_json(const RunRecord& run, bool with_decisions) {
 /// As a run begins.
 Json table_json(const ReplicationConfig& run, const TableReplicationConfig& table) {
   const bool is_same = table.level == "same";
-  return {{"level", is_same ? run.level : table.level},
-          {"max_lag", is_same ? run.max_lag : table.max_lag},
-          {"hot_rows", table.hot.rows}};
+  return {{"level", is_same ? run.level : table.level}, {"max_lag", is_same ? run.max_lag : table.max_lag}};
 }
 
 Json level_json(const LevelRecord& level, bool with_decisions) {
@@ -223,7 +221,7 @@ std::optional<VisibilityFacts> visibility_of(const Json& report) {
 std::string decisions_of(const Json& report) {
   const Json replication = at(report, "/replication");
   Json decisions;
-  for (const char* name : {"changes", "leases", "sentinel", "hot_rows"}) {
+  for (const char* name : {"changes", "leases", "sentinel"}) {
     if (replication.contains(name)) decisions[name] = replication.at(name);
   }
   return decisions.is_null() ? std::string() : decisions.dump();

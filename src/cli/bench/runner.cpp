@@ -57,19 +57,10 @@ std::string data_name(const Config& config) {
   return folder.empty() ? path.stem().string() : folder;
 }
 
-/// Whether what ranks send each other is encrypted under the levels that send messages; where there is none, in
-/// collectives.
 bool is_encrypted(const std::vector<Config>& levels) {
-  bool messages = true;
-  bool collectives = true;
-  bool has_messages = false;
-  for (const Config& config : levels) {
-    const bool sends_messages = config.replication.is_asynchronous();
-    has_messages = has_messages || sends_messages;
-    messages = messages && (!sends_messages || !config.security.plain_channel);
-    collectives = collectives && config.cluster.collectives == "channel" && !config.security.plain_channel;
-  }
-  return has_messages ? messages : collectives;
+  return std::ranges::all_of(levels, [](const Config& config) {
+    return config.cluster.collectives == "channel" && !config.security.plain_channel;
+  });
 }
 
 /// The settings that determine the data, the objective and the metrics. The default weights depend on the solver.

@@ -50,7 +50,7 @@ class SlowNetwork::Impl {
  public:
   Impl(const SweepNetwork& network, Rank ranks, std::uint64_t seed, std::function<bool()> is_training)
       : relay_(io_, seed), is_training_(std::move(is_training)) {
-    const std::uint32_t count = 2 * ranks;                        // channels, and the mesh beside them
+    const std::uint32_t count = ranks;
     Random random(seed, static_cast<std::uint64_t>(::getpid()));  // sweeps side by side look elsewhere
     for (int k = 0; k < kTries && ranks_at_ == 0; ++k) {
       const std::uint32_t first = kLowestPort + static_cast<std::uint32_t>(random.below(kPorts));

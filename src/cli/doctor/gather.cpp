@@ -274,8 +274,7 @@ Facts gather(const Config& config, bool has_config, const std::optional<JobEnvir
   facts.place = place_of_this_process(config.cluster);
   if (job) find_way_to_store(facts.place, config.cluster, job->store);
   facts.ports = config.cluster.ports;
-  if (!job || job->local_rank == 0)
-    facts.ports_lacking = ports_lacking(facts.ports, facts.local_size * ports_of_rank(config));
+  if (!job || job->local_rank == 0) facts.ports_lacking = ports_lacking(facts.ports, facts.local_size);
   facts.interfaces = interfaces_up();
   facts.name_addresses = addresses_of(facts.place.host);
   rlimit files{};

@@ -166,11 +166,9 @@ class Judge {
   }
 
   void ports(const Facts& facts) {
-    const std::uint32_t each = ports_of_rank(expected_.config);
-    const std::uint32_t all = each * facts.local_size;
-    const std::string need = facts.local_size > 1
-                                 ? fmt::format("{} workers need up to {} ports", facts.local_size, all)
-                                 : fmt::format("a worker needs up to {} port{}", each, each == 1 ? "" : "s");
+    const std::uint32_t all = facts.local_size;
+    const std::string need =
+        all > 1 ? fmt::format("{0} workers need up to {0} ports", all) : "a worker needs up to 1 port";
     if (facts.ports.empty()) {
       found_.ok("ports", facts.rank, need + ", chosen by the system; behind a firewall, set a range in cluster.ports");
       return;

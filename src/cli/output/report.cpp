@@ -200,7 +200,6 @@ void add_consistency(const ConsistencyMetrics& metrics, Json& json) {
   for (const auto& [seconds, index] : metrics.consistency_index) {
     json["consistency_index"].push_back(Json::array({seconds, index}));
   }
-  json["consistency_skew_ms"] = optional_json(metrics.consistency_skew_ms);
 }
 
 /// "error": the largest of the ranks'; above 0.05 the run says nothing of time.
@@ -224,7 +223,7 @@ Json dial_effect_json(const LevelChangeFacts& facts) {
 Json table_setting_json(const DialSetting& setting, Side table) {
   const auto side = static_cast<std::size_t>(table);
   const auto [level, max_lag] = setting.levels[side];
-  Json json = {{"level", level_to_string(level)}, {"max_lag", nullptr}, {"steps", setting.steps[side]}};
+  Json json = {{"level", level_to_string(level)}, {"max_lag", nullptr}};
   if (level != Level::kEventual) json["max_lag"] = level == Level::kBounded ? max_lag : 0;
   return json;
 }
@@ -233,7 +232,7 @@ Json dial_change_json(const DialSetting& from, const DialChange& change) {
   const DialWish& wish = change.wish;
   const bool is_operators = wish.cause == DialCause::kOperator || !wish.request.empty();
   return {{"seconds", change.seconds},
-          {"sweep", change.counted_sweep()},
+          {"sweep", change.epoch},
           {"by", is_operators ? "operator" : "auto"},
           {"reason", wish.reason},
           {"from", describe(from)},
@@ -260,30 +259,17 @@ void add_dial(const LevelControlFacts& facts, Json& replication) {
 Json sentinel_json(const SentinelFacts& facts) {
   auto synchronizations = Json::array();
   for (const SentinelFacts::ForcedSynchronization& forced : facts.synchronizations) {
-    synchronizations.push_back({{"seconds", forced.seconds}, {"reason", forced.reason}, {"mended_ms", nullptr}});
-    if (forced.duration_ms) synchronizations.back()["mended_ms"] = *forced.duration_ms;
-  }
-  auto samples = Json::array();
-  for (const SentinelFacts::Sample& sample : facts.samples) {
-    samples.push_back({{"seconds", sample.seconds},
-                       {"consistency_index", sample.consistency_index},
-                       {"loss", sample.loss},
-                       {"loss_gap", sample.loss_gap}});
+    synchronizations.push_back({{"seconds", forced.seconds},
+                                {"reason", fmt::format("late rows had drifted by {:.3g}", forced.drift)},
+                                {"mended_ms", forced.duration_ms < 0.0 ? Json() : Json(forced.duration_ms)}});
   }
   return {{"enforced", facts.is_enforced},
           {"max_drift", facts.max_drift},
           {"within_ms", facts.within_ms},
-          {"measured",
-           {{"max_drift", facts.lasting_drift},
-            {"longest_ms", facts.longest_ms},
-            {"peak_drift", facts.peak_drift},
-            {"longest_held_ms", facts.longest_held_ms}}},
+          {"measured", {{"longest_ms", facts.longest_ms}, {"peak_drift", facts.peak_drift}}},
           {"stopped_seconds", facts.stopped_seconds},
-          {"bytes", facts.bytes},
-          {"watchers", facts.watchers},
           {"synchronization_count", facts.synchronization_count},
-          {"synchronizations", synchronizations},
-          {"samples", samples}};
+          {"synchronizations", synchronizations}};
 }
 
 Json leases_json(const LeaseFacts& facts) {
@@ -293,26 +279,6 @@ Json leases_json(const LeaseFacts& facts) {
         {{"seconds", move.seconds}, {"sweep", move.sweep}, {"blocks", move.blocks}, {"reason", move.reason}});
   }
   return {{"moves", moves}, {"shares", facts.shares}};
-}
-
-Json lags_seen_json(const StalenessStats& lags) {
-  const double mean = lags.reads == 0 ? 0.0 : static_cast<double>(lags.sum) / static_cast<double>(lags.reads);
-  return {{"mean", mean}, {"max", lags.largest}};
-}
-
-Json hot_rows_json(const HotRowsFacts& facts) {
-  auto tables = Json::object();
-  for (const Side side : {Side::kItems, Side::kUsers}) {
-    const HotTableFacts& table = facts[static_cast<std::size_t>(side)];
-    if (table.rows == 0) continue;
-    tables[side == Side::kItems ? "items" : "users"] = {{"rows", table.rows},
-                                                        {"blocks", table.blocks},
-                                                        {"share_of_entries", table.share_of_entries},
-                                                        {"max_lag", table.max_lag},
-                                                        {"lag", lags_seen_json(table.hot)},
-                                                        {"lag_of_others", lags_seen_json(table.others)}};
-  }
-  return tables;
 }
 
 Json critical_path_json(const CriticalPath& path) {
@@ -333,7 +299,6 @@ Json replication_json(const ReplicationFacts& facts) {
   add_dial(facts.level_control, json);
   json["sentinel"] = sentinel_json(facts.sentinel);
   if (facts.leases) json["leases"] = leases_json(*facts.leases);
-  json["hot_rows"] = hot_rows_json(facts.hot_rows);
   if (facts.critical_path) json["critical_path"] = critical_path_json(*facts.critical_path);
   return json;
 }

@@ -46,7 +46,7 @@ std::string one_line_summary(const ProgramRun& run) {
 std::string level_changes_line(const LevelControlFacts& facts) {
   double cost = 0.0;
   for (const LevelChangeFacts& one : facts.changes) cost += one.cost_seconds;
-  // Some changes keep the consistency level, and affect only the steps or whether the level is chosen automatically.
+  // Some changes keep the consistency level, and affect only whether the level is chosen automatically.
   // This predicate skips them.
   const auto is_of_level = [](const LevelChangeFacts& one) {
     return describe(one.from) != describe(one.change.wish.setting);
@@ -55,7 +55,7 @@ std::string level_changes_line(const LevelControlFacts& facts) {
   if (found == facts.changes.rend()) return fmt::format("level: {} throughout\n", describe(facts.changes.front().from));
   const DialChange& last = found->change;
   return fmt::format("level: {} at the start, {} from sweep {}; {} change{} cost {}\n",
-                     describe(facts.changes.front().from), describe(last.wish.setting), last.counted_sweep(),
+                     describe(facts.changes.front().from), describe(last.wish.setting), last.epoch,
                      facts.changes.size(), facts.changes.size() == 1 ? "" : "s", duration_text(cost));
 }
 

@@ -63,12 +63,12 @@ std::vector<RankFacts> gather_matching_facts(const RankFacts& own, const data::T
   return all;
 }
 
-/// Returns the layout of a candidate of `model.auto`, after checking this worker's memory. Candidates are trained
-/// synchronously. They are replicated only if the job asks for that, which keeps its result bit-identical.
+/// Returns the layout of a candidate of `model.auto`, after checking this worker's memory. Candidates are trained at
+/// level strong. They are replicated only if the job asks for that, which keeps its result bit-identical.
 ShardedOptions trial_layout(const data::Team& team, Run& run, JobEnvironment job, Config config, const Dataset& sample,
                             const TrainingFeatures& features, const TrainOptions& options) {
   const ReplicationConfig given = std::exchange(config.replication, {});
-  if (given.layout == "replicated" || given.collective == "factors") config = with_replicated_layout(config);
+  if (given.layout == "replicated" || given.collective == "factors") config.replication.layout = "replicated";
   job.world_size = static_cast<Rank>(team.size());
   job.fewest_ranks = 0;
   LoadedData data;
@@ -192,37 +192,11 @@ class WorkerStart : public RunDriver {
     gpu_link_ = team.min(gpu_link_);
   }
 
-  /// Sets `replication.leases_between_epochs`. With leased placement at the fixed consistency level "strong", leases
-  /// move between epochs if the layout is partitioned, the solver solves whole rows, and no setting calls for
-  /// asynchronous training. Otherwise they move within epochs.
-  void adapt_settings() override {
-    const Dataset& train = data_->train;
-    ReplicationConfig& replication = run_.config.replication;
-    if (replication.placement != "leased" || replication.level != "strong" || replication.control != "fixed") return;
-    const auto needs_asynchronous_node = [&](const std::string& key) {
-      if (key == "replication.precision") return replication.precision != "int8";
-      constexpr std::array kKeys{"items.", "users.", "sentinel.", "window_kib", "sample_seconds"};
-      return std::ranges::any_of(kKeys,
-                                 [&](const char* name) { return key.starts_with(std::string("replication.") + name); });
-    };
-    if (replication.layout != "partitioned" && std::ranges::any_of(run_.config.named, needs_asynchronous_node)) return;
-    TrainingSetup trial = static_cast<const TrainingSetup&>(run_);
-    if (trial.config.model.loss == "auto") trial.config = with_loss(trial.config, "squared");
-    trial.config.replication.leases_between_epochs = true;
-    trial.resolve_defaults_from_data(train, Log());
-    replication.leases_between_epochs =
-        trial.options.traits().solves_rows &&
-        job_layout(trial.config, trial.options, JobShape(train), founders_).is_partitioned;
-  }
-
   void require_memory() override {
     refit_ = run_.for_refit(run_.options.epochs);
     if (refit_data_) refit_.prepare_data(*refit_data_, run_.engine, Log());
-    // A job whose level was relaxed has the replicated layout, regardless of the one that it began with.
-    const bool is_replicated = settled_ && settled_->was_relaxed && level_follows_layout(run_.config, run_.options);
-    memory_ = require_rank_memory(is_replicated ? with_replicated_layout(run_.config) : run_.config, run_.options,
-                                  refit_data_ ? *refit_data_ : *data_, run_.engine, job_, run_.workers_sharing_memory(),
-                                  gpu_link_);
+    memory_ = require_rank_memory(run_.config, run_.options, refit_data_ ? *refit_data_ : *data_, run_.engine, job_,
+                                  run_.workers_sharing_memory(), gpu_link_);
     try {
       if (refit_data_) refit_warm_ = refit_.load_warm_start_tables(*refit_data_, nullptr);
     } catch (const Error& error) {
@@ -382,7 +356,6 @@ class WorkerStart : public RunDriver {
     }
     founders_ = settled.founders;
     gpu_link_ = settled.founder.gpu_link;
-    adapt_settings();
     run_.resolve_defaults_from_data(data_->train, Log());
     run_.has_settings = true;
     if (was_warm) run_.recorded_config.model.warm_start = config.model.warm_start = start;
@@ -769,7 +742,6 @@ class WorkerDriver final : public WorkerStart {
     return waiting_advice(
         inputs.config, watch.with_history([](const monitor::JobHistory& history) { return history.state(); }),
         {.has_network = job_.local_size < facts.ranks || !inputs.config.cluster.channel_reached_at.empty(),
-         .is_partitioned = facts.is_partitioned,
          .can_send_changes = training().sends_mostly_rows() && facts.collectives != "nccl",
          .processor_load = busy_cores_ / cores});
   }

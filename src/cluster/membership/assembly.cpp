@@ -64,7 +64,7 @@ bool GroupConnector::has_failed() const {
   if (!connections_ || is_failure_reported_) return false;
   const Communicator& communicator = connections_->communicator();
   const std::optional<CommFailure> failure = communicator.failure();
-  // A communicator that was idle, as during asynchronous training, cannot be the cause of a failure.
+  // A communicator that was idle cannot be the cause of a failure.
   if (!failure || communicator.counters().interrupted_operations == 0) return false;
   return failure->failure.kind != FailureKind::kAborted || was_handed_out_failed_ || abort_reason().has_value();
 }

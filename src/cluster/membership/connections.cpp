@@ -22,21 +22,6 @@ std::string further(const std::string& address, Rank by) {
   return address.substr(0, colon + 1) + std::to_string(std::stoul(address.substr(colon + 1)) + by);
 }
 
-Rank founders_of(const Group& group) {
-  return static_cast<Rank>(group.rosters_after(0).front().members.size());
-}
-
-/// Where a rank listens, counted from cluster.channel_port.
-struct PortOffsets {
-  Rank collectives = 0;
-  Rank mesh = 0;
-};
-
-/// First the founders' collectives, then their mesh, then both of each later rank.
-PortOffsets port_offsets(Rank rank, Rank founders) {
-  return rank < founders ? PortOffsets{rank, founders + rank} : PortOffsets{2 * rank, 2 * rank + 1};
-}
-
 /// Of ChannelOptions or MeshOptions.
 template <class Options>
 void set_addresses(Options& options, const ClusterConfig& cluster, const std::string& host, const ReservedPort& port,
@@ -59,10 +44,6 @@ CommLimits comm_limits(const ClusterConfig& cluster, bool is_first) {
 
 }  // namespace
 
-std::uint32_t ports_of_rank(const Config& config) {
-  return config.replication.is_asynchronous() ? 2U : 1U;
-}
-
 std::string firewall_remedy(const ClusterConfig& cluster, const RankLinks& links) {
   if (links.hosts.empty()) return "";
   if (cluster.ports.empty())
@@ -78,23 +59,6 @@ std::vector<RankLife> lives_of(const Roster& roster) {
   return lives;
 }
 
-MeshOptions mesh_options(const Group& group, const Roster& roster, const ReservedPort& port) {
-  const JobEnvironment& job = group.setup().job;
-  const ClusterConfig& cluster = group.setup().config.cluster;
-  MeshOptions options;
-  options.self = {job.job, Role::kRank, job.rank, job.incarnation};
-  options.size = group.capacity();
-  options.peers = lives_of(roster);
-  options.seed = job.rank;
-  set_addresses(options, cluster, group.links(roster).addresses.at(job.rank), port,
-                port_offsets(job.rank, founders_of(group)).mesh);
-  if (!job.store.starts_with("embedded://")) options.store_limit = std::chrono::milliseconds(cluster.store_silence_ms);
-  // An attempt that meets nothing ends early enough to be told of.
-  options.connect_limit =
-      std::min(store_patience(job.world_size), std::chrono::milliseconds(cluster.meet_limit_ms / 3 + 1));
-  return options;
-}
-
 std::unique_ptr<Network> make_rank_network(const JobEnvironment& job, const JobStore& meeting_place,
                                            const Config& config) {
   if (config.security.plain_channel) return make_plain_network({job.job, Role::kRank, job.rank, job.incarnation});
@@ -106,7 +70,6 @@ struct RankConnections::Plan {
   std::string prefix;
   Rank place = 0;
   Rank size = 1;
-  Rank founders = 1;
   CommLimits limits;
   Formation formation;
 };
@@ -116,7 +79,7 @@ RankConnections::RankConnections(const JobEnvironment& job, const JobStore& meet
   meeting_place.trust(links.authorities);
   if (links.collectives == "channel") network_ = make_rank_network(job, meeting_place, config);
   connect(job, meeting_place.store(), config.cluster,
-          {links, prefix, job.rank, job.world_size, job.world_size, comm_limits(config.cluster, true), {}});
+          {links, prefix, job.rank, job.world_size, comm_limits(config.cluster, true), {}});
 }
 
 RankConnections::RankConnections(const Group& group, const Roster& roster, const std::stop_token& stop) {
@@ -125,7 +88,6 @@ RankConnections::RankConnections(const Group& group, const Roster& roster, const
             .prefix = fmt::format("{}{}", kFormations, roster.formed),
             .place = roster.index_of(setup.job.rank).value(),
             .size = static_cast<Rank>(roster.members.size()),
-            .founders = founders_of(group),
             .limits = comm_limits(setup.config.cluster, roster.epoch == 1),
             .formation = {lives_of(roster), stop}};
   plan.limits.last_progress = [&group] { return group.last_progress(); };
@@ -157,8 +119,7 @@ void RankConnections::connect(const JobEnvironment& job, Store& store, const Clu
       ChannelOptions options = of_plan(ChannelOptions());
       options.self = {job.job, Role::kRank, job.rank, job.incarnation};
       options.size = plan.size;
-      set_addresses(options, cluster, address, port_.emplace(address, ports),
-                    port_offsets(job.rank, plan.founders).collectives);
+      set_addresses(options, cluster, address, port_.emplace(address, ports), job.rank);
       return make_channel_communicator(*network_, store, options, plan.limits);
     }
     if (links.collectives == "nccl") {

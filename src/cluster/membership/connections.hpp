@@ -32,17 +32,11 @@ class Group;
 [[nodiscard]] std::unique_ptr<Network> make_rank_network(const JobEnvironment& job, const JobStore& meeting_place,
                                                          const Config& config);
 
-/// How many ports of cluster.ports a rank takes at most, however many ranks there are.
-[[nodiscard]] std::uint32_t ports_of_rank(const Config& config);
-
 /// What follows the message that a port was not reached.
 [[nodiscard]] std::string firewall_remedy(const ClusterConfig& cluster, const RankLinks& links);
 
 /// The members of a roster, for meshes and communicators.
 [[nodiscard]] std::vector<RankLife> lives_of(const Roster& roster);
-
-/// The mesh of levels but strong among the members of `roster`, at `port` unless cluster.channel_port says where.
-[[nodiscard]] MeshOptions mesh_options(const Group& group, const Roster& roster, const ReservedPort& port);
 
 /// Members meet in the store below this and the epoch at which their roster was formed.
 inline constexpr std::string_view kFormations = "collectives/";

@@ -138,10 +138,8 @@ std::string fixed_level_reason(const Config& config, std::size_t founders) {
   if (founders == 1)
     return "cannot change the level: a run that starts with one worker is always strong; start the job with two or "
            "more workers";
-  if (config.replication.placement == "leased" && config.solver.kind == "sgd")
-    return "cannot change the level: with leased placement, sgd workers take turns updating items at every level";
-  if (config.replication.is_asynchronous()) return {};
-  return "cannot change the level: the run is fixed at level strong and uses collectives; start the job with "
+  if (config.replication.may_relax()) return {};
+  return "cannot change the level: the run is fixed at level strong; start the job with "
          "replication.control = \"manual\"";
 }
 
@@ -264,7 +262,7 @@ bool Group::Impl::has_heartbeat_ports(const RankLinks& first, const RankLinks& n
   constexpr std::uint32_t kRoomForJobs = 4;
   const std::optional<PortRange> range = parse_port_range(cluster.ports);
   const Rank here = std::max(places.count_in_network(setup.facts.place.network), setup.job.local_size);
-  return !range || range->size() >= kRoomForJobs * here * (ports_of_rank(setup.config) + 1);
+  return !range || range->size() >= kRoomForJobs * here * 2;
 }
 
 std::unique_ptr<Mesh> Group::Impl::make_heartbeat_mesh(const std::string& address, MeshEvents events) {
@@ -396,22 +394,12 @@ void Group::report(const Heartbeat& heartbeat, std::string place) {
   impl_->driver().report(heartbeat, std::move(place));
 }
 
-void Group::report_closed_connection(Rank rank) {
-  impl_->driver().update([&](Member& member) { member.monitor().lost_touch(rank); });
-}
-
-void Group::report_dead_link(RankLife peer, Tick silence) {
-  impl_->driver().update([&](Member& member) { member.miss_link(peer, silence); });
-}
-
 void Group::depart() {
   impl_->driver().update([](Member& member) { member.depart(); });
 }
 
-void Group::propose_order(std::uint32_t after, RosterChange change, std::string evidence, std::string order,
-                          bool reconnects) {
-  impl_->driver().update(
-      [&](Member& member) { member.offer(after, change, std::move(evidence), std::move(order), reconnects); });
+void Group::propose_order(std::uint32_t after, RosterChange change, std::string evidence, std::string order) {
+  impl_->driver().update([&](Member& member) { member.offer(after, change, std::move(evidence), std::move(order)); });
 }
 
 void Group::apply_final_config() {

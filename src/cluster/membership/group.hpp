@@ -107,19 +107,13 @@ class Group {
   /// to keep the previous phrase. While no training is running, report a heartbeat with `owes` false, which means that
   /// no progress is expected.
   void report(const Heartbeat& heartbeat, std::string place);
-  /// Reports that a connection to `rank` has closed. This is only a hint of a failure.
-  void report_closed_connection(Rank rank);
-  /// Reports that the data link to `peer` has carried nothing for `silence`, which is too long. This leads to an
-  /// eviction or ends the run, unless the report is withdrawn by a call with another peer or with none.
-  void report_dead_link(RankLife peer, Tick silence);
   /// Reports that this leaving worker has handed over its blocks. A `kLeft` view follows.
   void depart();
   /// Proposes a change of levels or block owners (see `is_order()`) as the successor of the view with epoch `after`,
   /// once no verdict or request is pending. Does nothing if that view is not in stage `kTraining`, or already has a
-  /// successor or such a proposal. With `reconnects`, the workers reconnect under the new view, as they do after a
+  /// successor or such a proposal. The workers reconnect under the new view, as they do after a
   /// join.
-  void propose_order(std::uint32_t after, RosterChange change, std::string evidence, std::string order,
-                     bool reconnects = false);
+  void propose_order(std::uint32_t after, RosterChange change, std::string evidence, std::string order);
   /// Call this once the configuration is final. Settings that depend on the data may be chosen after the rendezvous.
   void apply_final_config();
   /// Replies to the `level_request()` called `name`. See `run_keys::answer` for the meaning of `words`.

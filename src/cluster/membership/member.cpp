@@ -100,7 +100,7 @@ void Member::absorb() {
 void Member::enter(const Roster& next) {
   const auto [rank, life] = options_.self;
   offer_.reset();
-  if (!is_order(next.change) || next.formed == next.epoch) entered_at_ = monitor_.awake();
+  entered_at_ = monitor_.awake();
   if (!next.has(rank, life)) {
     if (!has_joined_) return;
     const bool has_left = next.change == RosterChange::kLeft;
@@ -154,7 +154,7 @@ void Member::choose_peers() {
     }
     // Also monitor the workers that suspect this one, because a broken link must be seen from both ends.
     const std::vector<Rank> mine = accusers(options_.self);
-    const auto is_far = [&](RankLife life) { return life != unlinked_ && std::ranges::count(mine, life.rank) == 0; };
+    const auto is_far = [&](RankLife life) { return std::ranges::count(mine, life.rank) == 0; };
     followed.erase(std::remove_if(end, followed.end(), is_far), followed.end());
   }
   // The initial workers finish the rendezvous only as fast as the store answers them, so they get a grace period.
@@ -332,11 +332,6 @@ void Member::collective_failed(std::uint32_t formed, const Failure& failure, con
   collective_ = {failure, suspects, monitor_.awake()};
   node_.owes = false;
   for (const Rank rank : suspects) monitor_.lost_touch(rank);
-}
-
-void Member::miss_link(RankLife peer, Tick silence) {
-  if (std::exchange(unlinked_, peer) != peer) choose_peers();
-  monitor_.miss_link(peer, silence);
 }
 
 void Member::depart() {

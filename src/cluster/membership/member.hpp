@@ -103,14 +103,12 @@ class Member {
   /// Records that this joining worker is compatible with the members of the membership view `epoch`.
   void suits(std::uint32_t epoch) noexcept { suited_epoch_ = epoch; }
   void advance(std::uint32_t from, RunStage stage, std::string note);
-  void offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order,
-             bool reconnects = false);
+  void offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order);
   /// Replaces MemberOptions::level_refusal.
   void refuse_levels(std::string why) { options_.level_refusal = std::move(why); }
   /// Replies to the request from `level_to_set()`, if no membership view is going to grant it.
   void answer(std::string name, std::string words);
   void collective_failed(std::uint32_t formed, const Failure& failure, const std::vector<Rank>& suspects);
-  void miss_link(RankLife peer, Tick silence);
   void depart();
   void give_up(const FailRun& why);
   /// Records that this worker has been asked to stop.
@@ -228,7 +226,6 @@ class Member {
 
   Rank accuser_ = kNoRank;  ///< The member that suspects this worker, if there is exactly one.
   Tick accused_at_{0};
-  RankLife unlinked_;  ///< The peer that was last passed to `miss_link()`.
 
   std::vector<RankLife> channel_peers_;
   bool has_channels_ = false;

@@ -28,7 +28,7 @@ std::size_t count_staying(const Roster& roster) {
 Roster Member::successor(RosterChange change, RankLife subject, std::string evidence) const {
   Roster next = roster();
   ++next.epoch;
-  if (change != RosterChange::kAdvanced && !is_order(change)) next.formed = next.epoch;
+  if (change != RosterChange::kAdvanced) next.formed = next.epoch;
   next.change = change;
   next.subject = {subject.rank, subject.incarnation, change == RosterChange::kLeaving};
   next.evidence = std::move(evidence);
@@ -89,7 +89,7 @@ std::optional<StoreCall> Member::try_to_join() {
     if (std::optional<StoreCall> call = update_suspicions()) return call;
     const bool is_open = roster().stage == RunStage::kTraining ||
                          (options_.replaces_founder && roster().is_first_start()) || planted(NodeBug::kJoinAtAnyStage);
-    const bool is_suited = suited_epoch_ >= (is_order(roster().change) ? roster().formed : roster().epoch);
+    const bool is_suited = suited_epoch_ >= roster().epoch;
     if (!is_open || !is_suited || is_anybody_missed()) return std::nullopt;
     return propose(successor(RosterChange::kJoined, options_.self));
   }
@@ -137,11 +137,10 @@ std::optional<StoreCall> Member::serve(const OperatorRequest& request) const {
   return propose(next);
 }
 
-void Member::offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order, bool reconnects) {
+void Member::offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order) {
   if (offer_ || after != roster().epoch || roster().stage != RunStage::kTraining) return;
   offer_ = successor(change, {}, std::move(evidence));
   offer_->order = std::move(order);
-  if (reconnects) offer_->formed = offer_->epoch;
 }
 
 std::optional<OperatorRequest> Member::level_to_set() const {

@@ -73,22 +73,9 @@ RankLinks MemberLocations::links(const Roster& roster) const {
 RankLinks MemberLocations::links_after_join(const Roster& roster, Rank rank, const RankPlace& place) const {
   std::vector<RankPlace> places = locations_at(roster.epoch);
   std::vector<Rank> ranks = roster.ranks();
-  const RankLinks before = choose_links(places, ranks, config_);
   places.at(rank) = place;
   if (!roster.index_of(rank)) ranks.push_back(rank);
-  RankLinks after = choose_links(places, ranks, config_);
-  // Collectives reconnect for a joining worker, but the replication channels keep listening on their original
-  // addresses.
-  const Rank first = roster.members.front().rank;
-  if (config_.replication.is_asynchronous() && is_loopback(before.addresses[first]) && !after.hosts.empty()) {
-    throw Error(
-        ErrorCode::kBadInput,
-        fmt::format("rank {} on {} cannot join: the run started on a single machine and listens only on the loopback "
-                    "interface; to let other machines join, specify a network interface when you start the run",
-                    rank, place.host),
-        "cluster.network_interface");
-  }
-  return after;
+  return choose_links(places, ranks, config_);
 }
 
 std::string MemberLocations::host(Rank rank) const {

@@ -31,7 +31,6 @@ std::string format_observers(std::vector<Rank> ranks) {
 }
 
 const char* suspect_state_name(PeerMonitor::Sign sign) {
-  if (sign == PeerMonitor::Sign::kUnlinked) return "unreachable";
   return sign == PeerMonitor::Sign::kStalled ? "stalled" : "dead";
 }
 

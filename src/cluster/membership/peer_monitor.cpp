@@ -102,10 +102,6 @@ void PeerMonitor::lost_touch(Rank rank) {
   if (const Peer* peer = find(rank); peer != nullptr && !peer->has_channel) closed(peer->life);
 }
 
-void PeerMonitor::miss_link(RankLife life, Tick silence) {
-  for (Peer& peer : peers_) peer.link_silence = peer.life == life ? silence : Tick{0};
-}
-
 void PeerMonitor::excuse_all() {
   for (Peer& peer : peers_) {
     peer.silence = planted(NodeBug::kNoGraceAfterOutage) ? awake_ - peer.heard : std::min(peer.silence, Tick{0});
@@ -129,8 +125,7 @@ PeerMonitor::Sign PeerMonitor::sign_of(const Peer& peer, bool is_outnumbered) co
     if (peer.has_channel || peer.silence >= times_.dead_after / 2) return Sign::kClosed;
   }
   if (peer.silence >= limit) return Sign::kSilent;
-  if (peer.heard - peer.moved > times_.stalled_after) return Sign::kStalled;
-  return peer.link_silence > Tick{0} && !planted(NodeBug::kIgnoreDeadLink) ? Sign::kUnlinked : Sign::kNone;
+  return peer.heard - peer.moved > times_.stalled_after ? Sign::kStalled : Sign::kNone;
 }
 
 void PeerMonitor::judge() {
@@ -149,16 +144,12 @@ std::string PeerMonitor::evidence(const Peer& peer) const {
     return fmt::format("alive, but no progress in computation or communication for {:.0f} s",
                        Seconds(missed_for(peer)).count());
   }
-  if (peer.sign == Sign::kUnlinked) {
-    return fmt::format("alive, but no traffic on its data connection for {:.0f} s", Seconds(missed_for(peer)).count());
-  }
   return fmt::format("no heartbeat for {:.1f} s{}", Seconds(now_ - peer.real_heard).count(),
                      peer.sign == Sign::kClosed ? " and a closed connection" : "");
 }
 
 Tick PeerMonitor::missed_for(const Peer& peer) const {
   if (peer.sign == Sign::kStalled) return awake_ - peer.moved;
-  if (peer.sign == Sign::kUnlinked) return peer.link_silence;
   const bool began_with_close = peer.closed && peer.real_closed - peer.real_heard <= 2 * times_.renew_every;
   return now_ - (began_with_close ? peer.real_closed : peer.real_heard);
 }

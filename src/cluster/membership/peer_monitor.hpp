@@ -56,7 +56,7 @@ struct DetectorTimes : DetectorLimits {
 
 class PeerMonitor {
  public:
-  enum class Sign : std::uint8_t { kNone, kClosed, kSilent, kStalled, kUnlinked };
+  enum class Sign : std::uint8_t { kNone, kClosed, kSilent, kStalled };
   /// What is known about one peer. Times are on the clock of `awake()`, except in the fields that start with `real_`.
   struct Peer {
     RankLife life;
@@ -73,7 +73,6 @@ class PeerMonitor {
     std::optional<Tick> closed;
     Tick real_heard{0};
     Tick real_closed{0};
-    Tick link_silence{0};  ///< The `silence` that was passed to `miss_link()` for this peer, or 0.
   };
 
   PeerMonitor(const DetectorLimits& limits, Tick now) : times_(limits), now_(now) {}
@@ -94,9 +93,6 @@ class PeerMonitor {
   void closed(RankLife life);
   /// Records that some other connection to `rank` has closed, which can also happen to a live worker.
   void lost_touch(Rank rank);
-  /// Records that the data link to `life` has carried nothing for `silence`, which is too long. This replaces any
-  /// earlier such report about another peer.
-  void miss_link(RankLife life, Tick silence);
   /// Restarts the timers of all peers, because this worker may have been the one that was cut off.
   void excuse_all();
   void excuse_stalls();

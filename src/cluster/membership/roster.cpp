@@ -10,7 +10,7 @@
 #include <fmt/format.h>
 
 #include "base/codec/record.hpp"
-#include "cluster/control/level_change/dial.hpp"
+#include "cluster/control/dial.hpp"
 
 namespace concerto {
 namespace {
@@ -59,7 +59,7 @@ std::vector<Rank> Roster::ranks() const {
 }
 
 std::string_view to_string(RunStage stage) noexcept {
-  constexpr std::array kNames{"starting", "training", "concluding", "publishing", "done"};
+  constexpr std::array kNames{"starting", "training", "publishing", "done"};
   return kNames[static_cast<std::size_t>(stage)];
 }
 
@@ -93,8 +93,7 @@ std::string describe(const Roster& roster) {
       return fmt::format("rolled back to {}", format_snapshot_name(roster.snapshot));
     case RosterChange::kDialed: {
       const DialChange change = parse_dial_change(roster.order).value_or(DialChange{});
-      return fmt::format("level is {} from sweep {}: {}", describe(change.wish.setting), change.counted_sweep(),
-                         roster.evidence);
+      return fmt::format("level is {} from sweep {}: {}", describe(change.wish.setting), change.epoch, roster.evidence);
     }
     case RosterChange::kLeased:
       return "leases: " + roster.evidence;

@@ -1,7 +1,7 @@
 // The membership view (`Roster`), which says who is in a run and which stage the run is in. The views form a chain of
 // records in the store. Each is written once, by compare-and-swap on the key of its epoch, by the first worker that has
-// a reason to. All workers therefore see the same history. The assignment of blocks to owners is a function of that
-// history (replication/membership.hpp).
+// a reason to. All workers therefore see the same history. The assignment of blocks to owners follows from that
+// history.
 #pragma once
 
 #include <chrono>
@@ -22,7 +22,6 @@ enum class RunStage : std::uint8_t {
   /// The only stage in which workers can leave and the run can roll back to a checkpoint. Workers join only in this
   /// stage, except to replace an initial worker that was lost while loading.
   kTraining,
-  kConcluding,  ///< After asynchronous training, all replicas are equal and the result is computed from them.
   kPublishing,  ///< Every member has the result. The model and the report are written.
   kDone,
 };

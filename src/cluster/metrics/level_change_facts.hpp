@@ -5,21 +5,21 @@
 #include <string>
 #include <vector>
 
-#include "cluster/control/level_change/dial.hpp"
+#include "cluster/control/dial.hpp"
 
 namespace concerto {
 
-/// The speed of the sweeps just before or just after a change, averaged over the workers.
+/// The speed of the epochs between a change and the previous or next change of the level or the workers.
 struct SweepSpeed {
   double epoch_seconds = 0.0;
-  double blocked_share = 0.0;  ///< The fraction of the time in which the level did not allow the next step.
+  double blocked_share = 0.0;  ///< The fraction of the time in which the worker waited.
 };
 
 struct LevelChangeFacts {
   DialSetting from;
   DialChange change;
-  double cost_seconds = 0.0;           ///< The mean time that a worker was idle because of the change.
-  std::optional<SweepSpeed> before{};  ///< Empty if no remaining worker completed a sweep in that period.
+  double cost_seconds = 0.0;           ///< How long the change has paused training.
+  std::optional<SweepSpeed> before{};  ///< Empty if the worker completed no epoch in that period.
   std::optional<SweepSpeed> after{};
 };
 

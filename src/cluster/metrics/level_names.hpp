@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "cluster/control/level_change/dial.hpp"
+#include "cluster/control/dial.hpp"
 
 namespace concerto {
 

@@ -43,29 +43,4 @@ std::optional<double> DurationHistogram::quantile_ms(double share) const noexcep
   return std::exp2(static_cast<double>(bucket + 1) / kBucketsADoubling) / 1000.0;
 }
 
-PropagationDelay::PropagationDelay(std::size_t blocks, Rank ranks) : ranks_(ranks), pending_(blocks * ranks) {}
-
-void PropagationDelay::published(BlockId block, Rank holder, const Version& version, std::chrono::nanoseconds now) {
-  Pending& pending = at(block, holder);
-  if (!pending.waiting) pending.waiting = Publication{version, now};
-}
-
-void PropagationDelay::sent(BlockId block, Rank holder) {
-  Pending& pending = at(block, holder);
-  const auto waiting = std::exchange(pending.waiting, std::nullopt);
-  // What an earlier put carried that was lost with its connection is older.
-  if (!pending.sent) pending.sent = waiting;
-}
-
-void PropagationDelay::acknowledged(BlockId block, Rank holder, const Version& version, std::chrono::nanoseconds now) {
-  if (holder >= ranks_ || block >= pending_.size() / ranks_) return;
-  Pending& pending = at(block, holder);
-  for (std::optional<Publication>* const one : {&pending.sent, &pending.waiting}) {
-    if (!*one || (*one)->version > version) continue;
-    // In a later term the holder has it from another owner, whose clock is not this one's.
-    if ((*one)->version.term == version.term) durations_.add(now - (*one)->at);
-    one->reset();
-  }
-}
-
 }  // namespace concerto

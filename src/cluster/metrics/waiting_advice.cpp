@@ -18,12 +18,8 @@ double busy_fraction(const monitor::WorkerState& worker) {
   return worker.progress.compute_seconds / measured_seconds(worker);
 }
 
-bool can_switch_to_auto(const Config& config, bool is_partitioned) {
-  if (config.replication.control != "fixed" || config.replication.placement != "ring" || config.solver.momentum > 0.0)
-    return false;
-  if (config.model.objective == "implicit") return true;
-  const bool accelerates = config.solver.accelerate && std::ranges::count(config.named, "solver.accelerate") > 0;
-  return config.solver.kind == "sgd" || !(is_partitioned || accelerates);
+bool can_switch_to_auto(const Config& config) {
+  return config.replication.control == "fixed" && config.replication.placement == "ring";
 }
 
 }  // namespace
@@ -31,17 +27,16 @@ bool can_switch_to_auto(const Config& config, bool is_partitioned) {
 std::string waiting_advice(const Config& config, const monitor::JobState& state, const JobConditions& job) {
   std::vector<monitor::WorkerState> workers = state.workers;
   std::erase_if(workers, [](const auto& one) { return measured_seconds(one) < kShortestAdvisedSeconds; });
-  if (workers.size() < 2 || !state.run || config.compute.deterministic || config.replication.collective == "grams")
-    return {};
+  if (workers.size() < 2 || !state.run || config.compute.deterministic) return {};
   std::ranges::sort(workers, {}, busy_fraction);
   const monitor::WorkerState& busiest = workers.back();
   const double most = busy_fraction(busiest);
   const double typical = busy_fraction(workers[(workers.size() - 2) / 2]);
   if (most >= 0.5) {
-    // In an asynchronous run, deadlines on the steps shorten the other workers' waits. A smaller difference in busy
-    // time therefore counts too, if the busiest worker's recent speed confirms that it is slow.
+    // At a relaxed level, deadlines shorten the other workers' waits. A smaller difference in busy time therefore
+    // counts too, if the busiest worker's recent speed confirms that it is slow.
     const bool is_late = !state.run->is_synchronous && most >= std::max(0.75, typical + 0.1) && busiest.slowdown >= 2.0;
-    if (!(most >= 1.8 * typical || is_late) || !can_switch_to_auto(config, job.is_partitioned)) return {};
+    if (!(most >= 1.8 * typical || is_late) || !can_switch_to_auto(config)) return {};
     return fmt::format(R"(rank {} was slow, and the other workers waited {:.0f}% of the time; )"
                        R"(to balance the load, set replication.control = "auto")",
                        busiest.progress.rank, 100 * (1 - typical));
@@ -51,7 +46,8 @@ std::string waiting_advice(const Config& config, const monitor::JobState& state,
   constexpr std::uint64_t kLeastBytesPerEpoch = 32 << 10;
   const bool is_network = job.has_network && job.processor_load < 0.5 && !state.changes.contains(RosterChange::kLost) &&
                           busiest.progress.bytes_sent >= kLeastBytesPerEpoch * state.run->epoch;
-  if (!is_network || !job.can_send_changes || config.replication.precision == "int8" || config.solver.kind == "sgd")
+  if (!is_network || !job.can_send_changes || config.replication.precision == "int8" || config.solver.kind == "sgd" ||
+      config.replication.collective == "grams")
     return {};
   return fmt::format(R"(the workers waited for the network {:.0f}% of the time; )"
                      R"(to send fewer bytes, set replication.precision = "int8")",

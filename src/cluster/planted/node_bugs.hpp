@@ -8,33 +8,59 @@ namespace concerto {
 
 enum class NodeBug : std::uint8_t {
   kNone,
-  kAwaitConnectionsForever,  ///< Connections that are never established are awaited forever.
-  kIgnoreIdleHeartbeats,     ///< A heartbeat counts only if its worker has made progress.
-  kBlameReporter,            ///< The worker that reports a failure is blamed for it.
-  kBlameFirstSuspect,        ///< The suspect of a failed collective is blamed before there is evidence.
-  kHideStop,                 ///< A request to stop is reported to other workers as a failure.
-  kForgetRefused,            ///< Messages that did not fit into a full connection are never sent.
-  kSendOldVersion,           ///< A delayed message describes the state at the time when it was queued.
-  kEndUnconnected,           ///< A run finishes although some workers were never connected.
-  kBelieveStoreAlone,        ///< A worker whose lease has expired counts as dead, although it then gets a new lease.
-  kBlameRanksForStore,       ///< Silence is counted while the store cannot deliver heartbeats.
-  kNoGraceAfterOutage,       ///< After a store outage, the first worker to recover judges the others at once.
-  kAwaitStoreForever,        ///< An unresponsive store is awaited forever.
-  kFollowFirstMember,        ///< A recovery continues from the first member's state, not the most advanced one.
-  kRedoHalfSweep,            ///< Users that were solved before a worker was lost are solved again.
-  kForgetBestEpoch,          ///< The best epoch's blocks do not move with the others.
-  kNoNewCopies,              ///< Replicas are not recreated after a recovery.
-  kTrustUndecidedEpoch,      ///< SGD continues from blocks of an epoch that was not completed.
-  kKeepReplacedBlocks,       ///< Partitioned blocks of the last epoch are solved again although newer ones exist.
-  kContinueColdEpoch,        ///< With mirrors, a first epoch continues although its initial factors can be drawn again.
-  kDropNewerUsers,           ///< With mirrors, users count as lost because the next epoch has changed them.
-  kSolveOnlyHome,            ///< With mirrors, the loss of a block of the other side ends the run.
-  kAssumeUsersAtHome,        ///< SGD keeps replicas of the users although the items are its home side.
+  kIgnoreIdleHeartbeats,  ///< A heartbeat counts only if its worker has made progress.
+  kBlameReporter,         ///< The worker that reports a failure is blamed for it.
+  kBlameFirstSuspect,     ///< The suspect of a failed collective is blamed before there is evidence.
+  kBelieveStoreAlone,     ///< A worker whose lease has expired counts as dead, although it then gets a new lease.
+  kBlameRanksForStore,    ///< Silence is counted while the store cannot deliver heartbeats.
+  kNoGraceAfterOutage,    ///< After a store outage, the first worker to recover judges the others at once.
+  kAwaitStoreForever,     ///< An unresponsive store is awaited forever.
+  kFollowFirstMember,     ///< A recovery continues from the first member's state, not the most advanced one.
+  kRedoHalfSweep,         ///< Users that were solved before a worker was lost are solved again.
+  kForgetBestEpoch,       ///< The best epoch's blocks do not move with the others.
+  kNoNewCopies,           ///< Replicas are not recreated after a recovery.
+  kTrustUndecidedEpoch,   ///< SGD continues from blocks of an epoch that was not completed.
+  kKeepReplacedBlocks,    ///< Partitioned blocks of the last epoch are solved again although newer ones exist.
+  kContinueColdEpoch,     ///< With mirrors, a first epoch continues although its initial factors can be drawn again.
+  kDropNewerUsers,        ///< With mirrors, users count as lost because the next epoch has changed them.
+  kSolveOnlyHome,         ///< With mirrors, the loss of a block of the other side ends the run.
+  kAssumeUsersAtHome,     ///< SGD keeps replicas of the users although the items are its home side.
   // Bugs in the rounds of a sweep.
   kSolveBeforeTotals,     ///< Rows are solved before the Gram matrix of the other side has arrived.
   kIgnoreRoundsInFlight,  ///< A round takes the buffer of an earlier one that is not installed yet.
   kAssumeFullTurns,       ///< The last tiles wait for their previous pass as if as many took turns as before.
   kTrainPartEarly,        ///< SGD trains a part before its newest version has arrived.
+  // Bugs in the queues of the relaxed levels.
+  kReplaceByNothing,  ///< The notice that a step was skipped replaces the queued version of its rows.
+  kReplaceByChanges,  ///< A change replaces the queued versions on which it is based.
+  kNeverCoalesce,     ///< All versions stay queued for an absent worker.
+  kIgnoreWindow,      ///< Pieces are transmitted although the window is full.
+  kChangesToAbsent,   ///< An absent worker gets changes, which can never be coalesced.
+  // Bugs in their deadlines.
+  kNeedNoQuorum,         ///< A single worker that has finished sets the deadline.
+  kNeedMajority,         ///< A deadline needs more than half of the workers, so one of two holds up the other.
+  kLagOneMore,           ///< The others go on without a worker for one sweep more than the level allows.
+  kSkipBeyondBound,      ///< A worker skips a block more often than the level allows.
+  kLateGoLast,           ///< The blocks that were skipped do not go first in the next sweep.
+  kSkipFirstIteration,   ///< Steps are skipped before every piece has a first version.
+  kSkipWhileClosing,     ///< Steps of the last iteration are skipped.
+  kNeverAwaitAgain,      ///< A worker that has returned stays absent.
+  kFollowAtOnce,         ///< A worker abandons its sweep because another has finished it a moment earlier.
+  kInstallWhileReading,  ///< Late rows are installed in the middle of a sweep that reads them.
+  kDropLatePieces,       ///< Pieces that have missed their round are never installed.
+  // Bugs in their epochs and barriers.
+  kCountStandstill,  ///< The epochs are used up while a worker stands still.
+  kCountAlone,       ///< A worker ignores the progress in the others' tallies.
+  kIgnoreClosing,    ///< A worker ignores that another has begun to end the training.
+  kIgnoreCall,       ///< Workers are left behind although a barrier has been called for.
+  kMeetByMajority,   ///< A barrier takes place if most workers have voted.
+  kVoteWithGaps,     ///< A worker votes although it has missed pieces.
+  kCloseWithoutAll,  ///< Training ends although only some workers knew that the iteration was the last.
+  // Bugs in the sentinel.
+  kTrustAnyConfirmation,  ///< An owner confirms rows although it has changed them since.
+  kConfirmFromReceipt,    ///< A confirmation counts from its arrival, and not from the time when it was asked for.
+  kStepUnconfirmed,       ///< A step begins although a confirmation has expired.
+  kStepWithoutAbsent,     ///< A step reads the rows of a worker that has been absent for too long.
   // Bugs in the membership logic.
   kTrustStarvedClock,          ///< Time in which a worker could not run counts as its peers' silence.
   kCountStoreSilence,          ///< A peer that is polled through the store counts as silent when the store is.
@@ -48,7 +74,6 @@ enum class NodeBug : std::uint8_t {
   kAwaitSecondForever,         ///< A suspicion that no other observer confirms is never resolved.
   kIgnoreAccuser,              ///< A link that is broken in one direction ends the run.
   kYieldToDeaf,                ///< A worker that can send but not receive gets all the others evicted.
-  kIgnoreDeadLink,             ///< Heartbeats suffice although no factors get through.
   kObserveNoFurther,           ///< In a large run, no worker takes over the monitoring that a dead worker did.
   kJudgeOwnOutage,             ///< A worker that was cut off blames the others for their silence during its own outage.
   kPutRoster,                  ///< Membership views are written without compare-and-swap.

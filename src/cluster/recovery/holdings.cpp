@@ -2,12 +2,22 @@
 #include "cluster/recovery/holdings.hpp"
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 #include "base/system/pages.hpp"
 #include "train/row_store.hpp"
 
 namespace concerto {
+
+std::vector<EpochBlock> blocks_of_owner(const ShardPlan& plan, Side side, Rank owner, std::uint32_t epoch) {
+  const std::vector<Rank>& owners = plan.of(side).owners;
+  std::vector<EpochBlock> blocks;
+  for (std::uint32_t b = 0; b < owners.size(); ++b) {
+    if (owner == kNoRank || owners[b] == owner) blocks.push_back({side, b, epoch});
+  }
+  return blocks;
+}
 
 Holdings::Holdings(const ShardPlan& plan, const TrainOptions& options)
     : user_blocks_(plan.users.blocks),
@@ -71,6 +81,12 @@ FactorTable Holdings::copy_of(const EpochBlock& block) const {
 
 void Holdings::relabel(const EpochBlock& block, std::uint32_t epoch) {
   if (has(block)) held_[{block.side, block.block, epoch}] = held_.at(block);
+}
+
+void Holdings::relabel_newest(std::uint32_t epoch) {
+  for (const EpochBlock& block : blocks() | std::views::reverse) {
+    if (!has({block.side, block.block, epoch})) relabel(block, epoch);
+  }
 }
 
 BlockParcel Holdings::pack(std::vector<EpochBlock> blocks) {

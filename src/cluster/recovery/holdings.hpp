@@ -28,6 +28,10 @@ struct BlockParcel {
   [[nodiscard]] std::span<std::byte> bytes() const noexcept { return std::as_writable_bytes(std::span(*values)); }
 };
 
+/// Returns the blocks of one owner, or of all if it is kNoRank.
+[[nodiscard]] std::vector<EpochBlock> blocks_of_owner(const ShardPlan& plan, Side side, Rank owner,
+                                                      std::uint32_t epoch);
+
 /// A store of block versions. Not thread-safe. Stored data never changes, so a parcel may be sent while the store is in
 /// use.
 class Holdings {
@@ -49,6 +53,8 @@ class Holdings {
   [[nodiscard]] FactorTable copy_of(const EpochBlock& block) const;
   /// If `block` is stored, lets it also stand for its version of `epoch`.
   void relabel(const EpochBlock& block, std::uint32_t epoch);
+  /// Lets the newest version of each block stand for that of `epoch`, unless that is stored.
+  void relabel_newest(std::uint32_t epoch);
 
   /// Returns a copy of `blocks`, which must all be stored.
   [[nodiscard]] BlockParcel pack(std::vector<EpochBlock> blocks);

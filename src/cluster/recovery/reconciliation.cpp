@@ -55,6 +55,9 @@ class Reconciler {
       trainer_->suspend();
       if (has_standing) standing_ = trainer_->standing();
     });
+    // At a relaxed level, workers may be in different epochs, and any recent version of a block will do.
+    const std::uint32_t furthest = std::ranges::max(all_gather_values(steps_, standing_ ? standing_->epoch : 0));
+    if (trainer_->is_relaxed()) trainer_->holdings().relabel_newest(furthest);
     plan_and_transfer();
     const std::string mine = own_position() == plan_.leader ? trainer_->encode_progress() : "";
     const std::string progress = gather_messages(steps_, std::as_bytes(std::span(mine)))[plan_.leader];

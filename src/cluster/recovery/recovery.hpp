@@ -1,4 +1,4 @@
-// Plans where synchronous training resumes after a membership change, and which worker sends which blocks to which. The
+// Plans where training resumes after a membership change, and which worker sends which blocks to which. The
 // plan is a pure function of what the members hold, so every member computes the same one.
 //
 // A block is written once per epoch, so the epoch identifies its version. With mirrors, a block has a single holder,
@@ -33,8 +33,7 @@ struct EpochBlock {
 struct Standing {
   enum class Phase : std::uint8_t {
     kTraining,
-    kUnmeasured,  ///< The factors were trained asynchronously and have not been evaluated yet.
-    kOver,        ///< Training is over, and only the result remains to be computed.
+    kOver,  ///< Training is over, and only the result remains to be computed.
   };
   Phase phase = Phase::kTraining;
   std::uint32_t epoch = 0;       ///< The number of completed epochs.

@@ -32,9 +32,7 @@ void release_memory_periodically(std::uint32_t block) {
 Standing Training::recovery_status() const {
   using StandingPhase = Standing::Phase;
   static_assert(static_cast<StandingPhase>(Phase::kTraining) == StandingPhase::kTraining &&
-                static_cast<StandingPhase>(Phase::kUnmeasured) == StandingPhase::kUnmeasured &&
                 static_cast<StandingPhase>(Phase::kOver) == StandingPhase::kOver);
-  if (phase_ == Phase::kUnmeasured) return {StandingPhase::kUnmeasured, kept_.epoch, kept_.epoch, run_.is_home_apart};
   return {next_epoch() > run_.options.epochs ? StandingPhase::kOver : StandingPhase::kTraining, course_.epoch,
           kept_.epoch, run_.is_home_apart};
 }
@@ -167,10 +165,9 @@ void Training::recompute_home_blocks(std::span<const EpochBlock> blocks) {
 void Training::restore(const RecoveryPlan& plan, Rank place, Progress progress) {
   const Standing& standing = plan.standing;
   phase_ = static_cast<Phase>(standing.phase);
-  // Another member has already evaluated the factors from asynchronous training.
-  if (phase_ != Phase::kUnmeasured) adopted_.reset();
   course_ = std::move(progress.course);
-  update_epoch_limit();
+  is_closed_ = false;
+  update_epoch_limit(phase_ == Phase::kTraining);
   was_stopped_ = progress.was_stopped;
   run_.is_home_apart = standing.is_home_apart;
   kept_ = {};
@@ -286,15 +283,14 @@ RowIndex Training::salvage_with_whole_side() {
   collect_kept_rows();
   other.store.upload();
   const LostRowSolver lost(run_.backend, run_.data, run_.settled_options(), side, other.store, run_.priors(side));
-  // Find the blocks that the plan assigns to this worker but that it lacks. In asynchronous training, they may have
-  // moved to other owners.
+  // Find the blocks that the plan assigns to this worker but that it lacks.
   std::vector<RowRange> lacking;
   for (std::size_t b = 0; b < home.kept_clocks.size(); ++b) {
     const bool is_own = home.shards->owners[b] == run_.sharding.rank;
     if (is_own && home.kept_clocks[b] != kept_.epoch) add_rows(lacking, home.shards->blocks[b]);
   }
   for (const RowRange rows : lacking) table.hold(rows);
-  RowIndex remade = recomputed_users_ + lost.solve(lacking, table);
+  RowIndex remade = lost.solve(lacking, table);
   // The backend lacks these rows if it ran out of memory when this worker took over more of them. The factors on the
   // host are then kept as they are.
   const bool has_backend_rows = home.ratings != nullptr;
@@ -321,12 +317,6 @@ RowIndex Training::salvage_with_whole_side() {
 
 Salvage Training::salvage() {
   abandon_epoch();
-  if (adopted_ && adopted_->best_epoch > 0) {
-    course_.epochs = std::move(adopted_->epochs);
-    keep_adopted_best(*adopted_);
-    run_.holdings->drop([](const EpochBlock&) { return true; });
-    is_suspended_ = run_.is_home_apart = false;
-  }
   restore_kept_factors();
   RowIndex remade = 0;
   if (run_.has_mirrors()) {

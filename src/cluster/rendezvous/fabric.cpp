@@ -179,9 +179,9 @@ CollectivesChoice choose_encrypted_collectives(const Config& config, const std::
               config.security.plain_channel ? "security.plain_channel" : "cluster.collectives");
 }
 
-std::string describe_transport(const RankLinks& links, std::string_view connected, bool is_asynchronous) {
+std::string describe_transport(const RankLinks& links, std::string_view connected, bool is_relaxed) {
   if (connected == "nccl") {
-    return is_asynchronous ? "TCP (not NCCL: asynchronous training sends factors from host memory)" : "nccl";
+    return is_relaxed ? "TCP (not NCCL: the relaxed levels send factors from host memory)" : "nccl";
   }
   const std::string why = links.collectives == "nccl" ? "it could not connect" : links.why_not_nccl;
   return fmt::format("{}{}", connected, why.empty() ? "" : fmt::format(" (not NCCL: {})", why));

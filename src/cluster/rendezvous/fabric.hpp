@@ -84,7 +84,7 @@ struct RankLinks {
                                      const Config& config);
 
 /// Says for the log what carries the factors. `connected` is the name of the communicator that the workers have made.
-[[nodiscard]] std::string describe_transport(const RankLinks& links, std::string_view connected, bool is_asynchronous);
+[[nodiscard]] std::string describe_transport(const RankLinks& links, std::string_view connected, bool is_relaxed);
 
 /// Returns the bytes per second that GPU workers typically exchange over such links, or 0 if some worker is a CPU.
 [[nodiscard]] double gpu_link_speed(const RankLinks& links, std::string_view connected);

@@ -13,14 +13,14 @@ namespace {
 
 constexpr auto kOriginCodec = make_codec<RunOrigin>([](auto& fields, auto& origin) {
   auto& snapshots = origin.snapshots;
-  fields(origin.mean, origin.epochs_before, origin.data_facts, snapshots.run, snapshots.data, snapshots.began,
-         snapshots.last_number, snapshots.resumed_from, snapshots.resumed_epoch);
+  fields(origin.mean, snapshots.run, snapshots.data, snapshots.began, snapshots.last_number, snapshots.resumed_from,
+         snapshots.resumed_epoch);
   auto& founder = origin.founder;
   fields(founder.began, founder.load_seconds, founder.model, founder.warm_rank, founder.has_biases, founder.gpu_link);
-  fields(origin.measures_epochs, origin.thrift, origin.least_workers, origin.refit_epochs, origin.has_left_gpu);
+  fields(origin.thrift, origin.least_workers, origin.refit_epochs, origin.has_left_gpu);
   fields(founder.replaced_digest);
   auto& dial = origin.level_control;
-  fields(origin.training_began, dial.control, dial.placement, dial.setting.steps[0], dial.setting.steps[1]);
+  fields(origin.training_began, dial.control, dial.placement);
   for (auto& table : dial.setting.levels) fields(table.level, table.max_lag);
 });
 

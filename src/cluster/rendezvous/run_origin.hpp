@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "cluster/control/level_change/dial.hpp"
+#include "cluster/control/dial.hpp"
 
 namespace concerto {
 
@@ -42,15 +42,8 @@ struct LevelControlOrigin {
 
 struct RunOrigin {
   double mean = 0.0;  ///< The mean rating of the objective.
-  /// The completed epochs in the state that the run began with, or was last rolled back to. If that state had stopped
-  /// early, all epochs count as completed.
-  std::uint32_t epochs_before = 0;
-  std::string data_facts{};  ///< The statistics of the training data, encoded for `ShardedTrainer::take_facts`.
   SnapshotOrigin snapshots{};
   FounderOrigin founder{};
-  /// Whether an asynchronous run evaluates its epochs from the start. It is recorded because the workers may differ in
-  /// which configuration keys they set explicitly.
-  bool measures_epochs = false;
   double training_began = 0.0;  ///< When training first began, in seconds since 1970.
   LevelControlOrigin level_control{};
   /// Whether the job is partitioned only because some initial worker lacks the memory for the replicated layout.

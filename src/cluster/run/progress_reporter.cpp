@@ -25,13 +25,12 @@ void add_process_facts(monitor::WorkerProgress& progress, const RunSnapshots* sn
 ProgressReporter::ProgressReporter(Store& store, const WorkerInputs& inputs)
     : store_(store), inputs_(inputs), meter_(inputs.options.epochs, inputs.data.train.entries()) {}
 
-std::shared_ptr<void> ProgressReporter::start(const Group& group, const DialSetting& dial, bool is_synchronous) {
+std::shared_ptr<void> ProgressReporter::start(const Group& group, const DialSetting& dial) {
   constexpr std::chrono::milliseconds kShortestPause{200};
   constexpr std::size_t kWorkersPerPause = 16;
   const std::scoped_lock lock(mutex_);
   group_ = &group;
   level_state_.setting = dial;
-  is_synchronous_ = is_synchronous;
   const auto pause = kShortestPause * (1 + (group.roster().members.size() - 1) / kWorkersPerPause);
   thread_ = std::jthread([this, pause](const std::stop_token& stop) {
     meter_.report_until(stop, std::chrono::milliseconds(pause), [this] { report(); });
@@ -58,11 +57,11 @@ std::optional<monitor::WorkerProgress> ProgressReporter::next_report() {
   add_process_facts(progress, inputs_.snapshots, began_);
   if (!progress.run) return progress;
   for (const Roster& later : group_->rosters_after(followed_)) {
-    if (level_state_.apply_roster(later) && is_relaxed(level_state_.setting)) is_synchronous_ = false;
+    level_state_.apply_roster(later);
     followed_ = later.epoch;
   }
   progress.run->level = describe(level_state_.setting);
-  progress.run->is_synchronous = is_synchronous_;
+  progress.run->is_synchronous = !level_state_.setting.is_relaxed();
   if (inputs_.has_page && !watch_) watch_.emplace(job.job, "training").start_watching(store_);
   return progress;
 }

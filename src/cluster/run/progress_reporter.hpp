@@ -6,7 +6,7 @@
 #include <optional>
 #include <thread>
 
-#include "cluster/control/level_change/level_state.hpp"
+#include "cluster/control/level_state.hpp"
 #include "cluster/membership/group.hpp"
 #include "cluster/rendezvous/ranked_inputs.hpp"
 #include "monitor/job_watch.hpp"
@@ -32,7 +32,7 @@ class ProgressReporter {
   [[nodiscard]] monitor::WorkerMeter& meter() noexcept { return meter_; }
   /// Starts reporting until the returned handle is destroyed. The handle must not outlive `group`. `dial` is the
   /// setting at the start.
-  [[nodiscard]] std::shared_ptr<void> start(const Group& group, const DialSetting& dial, bool is_synchronous);
+  [[nodiscard]] std::shared_ptr<void> start(const Group& group, const DialSetting& dial);
   /// Makes a last report before the HTML page of `train --page` is written. Does nothing without that option.
   void flush();
   /// Returns the job's history for the HTML page of `train --page`. It is null unless that option is set and this
@@ -52,7 +52,6 @@ class ProgressReporter {
   const Group* group_ = nullptr;
   LevelState level_state_;
   std::uint32_t followed_ = 0;  ///< The epoch of the last membership view that was applied to `level_state_`.
-  bool is_synchronous_ = true;
   std::optional<monitor::JobWatch> watch_;
   std::jthread thread_;
 };

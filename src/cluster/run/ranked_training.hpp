@@ -14,15 +14,14 @@
 #include "concerto/base/log.hpp"
 
 #include "cluster/checkpoint/run_snapshots.hpp"
-#include "cluster/control/level_change/level_change_meter.hpp"
 #include "cluster/membership/assembly.hpp"
 #include "cluster/membership/group.hpp"
 #include "cluster/membership/membership_log.hpp"
 #include "cluster/membership/roster.hpp"
+#include "cluster/metrics/relaxed_meter.hpp"
 #include "cluster/reads/replica_server.hpp"
 #include "cluster/rendezvous/ranked_inputs.hpp"
 #include "cluster/rendezvous/run_origin.hpp"
-#include "cluster/run/asynchronous_training.hpp"
 #include "cluster/run/progress_reporter.hpp"
 #include "cluster/sync/strong_training.hpp"
 #include "comm/communicator.hpp"
@@ -101,7 +100,6 @@ class RankedTraining {
 
  private:
   void make_strong_training();
-  [[nodiscard]] AsynchronousSetup asynchronous_setup(const DialSetting& setting);
   void load_as_founder();
   void take_origin();
   void watch_steps();
@@ -113,32 +111,21 @@ class RankedTraining {
 
   void start(const Roster& roster);
   void end_training(const Roster& roster);
-  void begin_refit(const Roster& roster, const TrainObserver& observer);
+  void begin_refit(const Roster& roster);
   void take_refit_inputs();
   void agree_on_layout(RankSteps& steps);
   [[nodiscard]] RunSnapshots::NeededRows needed_rows(const Roster& roster);
-  [[nodiscard]] bool is_asynchronous() const;
   [[nodiscard]] double seconds_of_training() const;
-  [[nodiscard]] bool are_epochs_measured() const;
-  void make_asynchronous_training(const Roster& roster, std::optional<TrainingState> from);
-  void train_asynchronously(const Roster& roster, const TrainObserver& observer);
-  void adopt_blocks(const Roster& roster);
-  void train_by_collectives(const Roster& roster, const TrainObserver& observer);
+  void train_epochs(const Roster& roster, const TrainObserver& observer);
   void follow_with_snapshots(const Roster& roster, Communicator& communicator) const;
   [[nodiscard]] std::optional<TrainingState> last_snapshot(Side side, std::span<const RowRange> rows) const;
-  void take_result(const TrainObserver& observer);
+  void take_result();
   void gather_facts(const Roster& roster, Communicator& communicator);
 
-  // These are defined in layout_change.cpp.
-  /// Whether the job is partitioned under control = "auto".
-  [[nodiscard]] bool can_change_layout() const;
-  void agree_on_room(RankSteps& steps);
+  // These are defined in level_requests.cpp.
   void serve_level_requests(const Roster& roster, StrongHooks& hooks);
   /// Returns the change that an operator is waiting for. A request that cannot change anything is answered at once.
   [[nodiscard]] std::optional<DialWish> take_level_request(const Roster& roster);
-  [[nodiscard]] std::string refuse_replicas(const Roster& roster, const DialSetting& setting);
-  /// Changes to the replicated layout if the level was relaxed before `start`, which is a view of the stage kStarting.
-  void follow_level(const Roster& start);
 
   const JobEnvironment& job_;
   WorkerInputs first_inputs_;
@@ -150,9 +137,6 @@ class RankedTraining {
   Rank founders_;
   ShardedOptions layout_;
   RunOrigin origin_;
-  bool has_changed_layout_ = false;
-  Rank least_to_replicate_ = 1;            ///< This is the largest value in the MemoryCheckResult of any member.
-  std::optional<TrainingState> gathered_;  ///< It is kept until the new layout trains, because a start may be repeated.
 
   std::unique_ptr<Pace> pace_;
   std::unique_ptr<VersionLog> versions_;
@@ -161,16 +145,15 @@ class RankedTraining {
   bool has_lost_touch_ = false;
   bool has_nccl_ = false;
   ReplicationFacts facts_;
-  BlocksWithoutCopy without_copy_;
 
   std::unique_ptr<StrongTraining> strong_;  // outlives the exchanges, which use its buffers
   ProgressReporter reporter_;
+  RelaxedMeter relaxed_meter_{[this] { return seconds_of_training(); }, first_inputs_.config.replication.sample_seconds,
+                              &reporter_.meter()};
   std::shared_ptr<Group> group_;
   std::shared_ptr<void> reporting_;
   std::unique_ptr<MembershipLog> changes_;
   std::unique_ptr<ReplicaServer> readers_;
-  LevelChangeMeter dial_meter_;
-  std::unique_ptr<AsynchronousTraining> asynchronous_;
   std::shared_ptr<GroupConnector> assembly_;
 };
 

@@ -26,8 +26,7 @@ bool has_too_few_workers(const Roster& roster, Rank least) {
 }
 
 void require_enough_workers(const Roster& roster, Rank least) {
-  const bool loads_shares = roster.stage == RunStage::kStarting || roster.stage == RunStage::kConcluding;
-  if (!loads_shares || roster.members.size() >= least) return;
+  if (roster.stage != RunStage::kStarting || roster.members.size() >= least) return;
   throw Error(ErrorCode::kOutOfMemory,
               describe_worker_shortage(least, roster.members.size()) + "; restart the job with enough workers",
               "memory");

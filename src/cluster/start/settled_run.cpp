@@ -12,7 +12,6 @@
 
 #include "base/checksum.hpp"
 #include "base/codec/record.hpp"
-#include "cluster/control/level_change/level_state.hpp"
 #include "cluster/membership/run_records.hpp"
 #include "comm/patient_calls.hpp"
 #include "comm/run_keys.hpp"
@@ -102,12 +101,8 @@ std::optional<FinalRunSettings> await_final_settings(Store& store, const Cluster
     std::string choices;
     record(settings, facts, choices);
     record.require_whole("settings of the run");
-    return FinalRunSettings{settings,
-                            parse_facts(facts),
-                            choices,
-                            parse_origin(begun->note).founder,
-                            static_cast<Rank>(rosters.front().members.size()),
-                            was_relaxed(rosters)};
+    return FinalRunSettings{settings, parse_facts(facts), choices, parse_origin(begun->note).founder,
+                            static_cast<Rank>(rosters.front().members.size())};
   }
 }
 

@@ -25,7 +25,6 @@ struct FinalRunSettings {
   std::string choices;   ///< The encoded results of the trials of model.auto, for the report.
   FounderOrigin founder{};
   Rank founders = 1;
-  bool was_relaxed = false;  ///< Whether the level has been changed to a relaxed one since the start.
 };
 
 /// Writes `run` to the store. The coordinator calls this before training begins. Throws Error{kIo} if the store does

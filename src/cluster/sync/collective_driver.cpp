@@ -8,6 +8,7 @@
 #include <exception>
 #include <future>
 #include <memory>
+#include <ranges>
 #include <thread>
 #include <utility>
 #include <vector>
@@ -20,6 +21,7 @@
 #include "cluster/exchange/rank_steps.hpp"
 #include "cluster/exchange/work_queue.hpp"
 #include "cluster/reads/published_factors.hpp"
+#include "cluster/relaxed/peer_mail.hpp"
 #include "comm/nccl/device_collectives.hpp"
 #include "monitor/worker_meter.hpp"
 
@@ -43,8 +45,11 @@ class Driver {
       : trainer_(trainer),
         communicator_(communicator),
         run_(run),
-        in_place_(run.may_exchange_in_place ? device_collectives(communicator) : nullptr),
-        node_(run.node, run.group.incarnation) {}
+        in_place_(run.may_exchange_in_place && !run.node.deadlines ? device_collectives(communicator) : nullptr),
+        node_(run.node, run.group.incarnation) {
+    if (node_.deadlines() != nullptr)
+      mail_.emplace(communicator, run.relaxed.number, run.relaxed.most_silent_seconds, *run.relaxed.meter);
+  }
   RankOutcome run();
 
  private:
@@ -63,6 +68,14 @@ class Driver {
   }
   void loop();
   void look_at_exchanges();
+  void read_mail();
+  void run_relaxed_step(const RunStep& e);
+  void install_pieces(const InstallRows& e);
+  void compare_speeds(const InstallRows& e);
+  [[nodiscard]] bool is_asked_to_adjourn() const { return wants_rebalancing_ || run_.group.is_superseded(); }
+  [[nodiscard]] std::uint64_t bytes_sent() const {
+    return communicator_.counters().bytes_sent + (mail_ ? mail_->bytes_sent() : 0);
+  }
   void perform_effects();
   void report(Debt debt);
   void fail(Failure failure);
@@ -89,7 +102,9 @@ class Driver {
     });
   }
   void perform(const BeginSweep& e);
+  void perform(const SendMessage& e) { mail_.value().queue(e); }
   void perform(const RunStep& e) {
+    if (e.order) return run_relaxed_step(e);
     compute(
         [this, e] {
           if (!sit_out_pause()) return;
@@ -99,6 +114,7 @@ class Driver {
         [this, e] { node_.step_finished(e.step); });
   }
   void perform(const InstallRows& e) {
+    if (e.pieces) return install_pieces(e);
     compute([this, e] { run_.watch.paced(e.step.epoch, e.step.side, [&] { trainer_.install(e.step); }); },
             [this, e] {
               std::erase(uninstalled_, e.step);
@@ -156,6 +172,10 @@ class Driver {
   WorkQueue events_;
   Doorbell bell_{events_};
   Node node_;
+  std::optional<PeerMail> mail_;  ///< At a relaxed level.
+  bool has_broken_link_ = false;
+  std::uint32_t iteration_ = 0;  ///< Of the present sweep. Only the compute lane uses it.
+  std::atomic<bool> wants_rebalancing_ = false;
   std::deque<PendingExchange> exchanges_;
   std::vector<StepId> uninstalled_;  ///< whose rows have come
   ReplicaExchange replicas_;
@@ -189,8 +209,12 @@ void Driver::compute(std::function<void()> work, std::function<void()> finished)
       if (!trainer_.is_on_gpu()) working.emplace();
       const double before = computed_seconds();
       work();
-      if (run_.watch.meter != nullptr) run_.watch.meter->record_step(computed_seconds() - before);
-      events_.push(finished);
+      const double seconds = computed_seconds() - before;
+      if (run_.watch.meter != nullptr) run_.watch.meter->record_step(seconds);
+      events_.push([this, seconds, finished] {
+        if (Deadlines* const deadlines = node_.deadlines()) deadlines->add_busy_time(seconds);
+        finished();
+      });
     } catch (const WorkAbandoned&) {
       return;
     } catch (const std::exception& error) {
@@ -213,11 +237,20 @@ void Driver::compute(std::function<void()> work, std::function<void()> finished)
 void Driver::perform(const BeginSweep& e) {
   enter_phase(JobPhase::kTraining);
   const auto rounds = std::make_shared<std::vector<SweepRound>>();
+  const auto needs_barrier = std::make_shared<bool>(false);
   compute(
-      [this, e, rounds] {
-        run_.watch.paced(e.epoch, e.side, [&] { *rounds = trainer_.begin_sweep(e.epoch, e.side); });
+      [this, e, rounds, needs_barrier] {
+        const std::uint32_t number = e.iteration ? e.iteration->number : e.epoch;
+        run_.watch.paced(number, e.side, [&] { *rounds = trainer_.begin_sweep(e.epoch, e.side, e.iteration); });
+        iteration_ = number;
+        if (!e.iteration) return;
+        *needs_barrier = (run_.relaxed.waits_to_evaluate && trainer_.is_measured_together(e.epoch)) ||
+                         run_.stop.stop_requested() || is_asked_to_adjourn() ||
+                         (run_.snapshots != nullptr && run_.snapshots->is_due(e.epoch)) ||
+                         (run_.rebalances && number == run_.node.first_epoch);
       },
-      [this, e, rounds] {
+      [this, e, rounds, needs_barrier] {
+        if (*needs_barrier) node_.deadlines()->epochs().call_barrier();
         if (in_place_ != nullptr && run_.node.ranks > 1) {
           const OperationTag tag{run_.membership, Purpose::kItemRows, e.epoch, 1 + static_cast<std::uint64_t>(e.side)};
           const auto count = static_cast<std::uint32_t>(std::ranges::count(*rounds, true, &SweepRound::exchanges));
@@ -225,6 +258,63 @@ void Driver::perform(const BeginSweep& e) {
         }
         node_.sweep_begun(std::move(*rounds));
       });
+}
+
+void Driver::run_relaxed_step(const RunStep& e) {
+  const auto pieces = std::make_shared<std::vector<Piece>>();
+  compute(
+      [this, e, pieces] {
+        if (!sit_out_pause()) return;
+        const auto step = [&] {
+          *pieces = trainer_.make_pieces(e.step, e.order.value(), run_.successors.value_or(std::vector<Rank>()));
+        };
+        // As at the level strong, an emulation does not stretch the measuring of an epoch.
+        trainer_.is_tally(e.step) ? step() : run_.watch.paced(iteration_, e.step.side, step);
+        if (!e.order.value().skips) log(trainer_.changed_rows(e.step));
+      },
+      [this, step = e.step, pieces] { node_.step_finished(step, std::move(*pieces)); });
+}
+
+void Driver::install_pieces(const InstallRows& e) {
+  compare_speeds(e);
+  const auto drift = std::make_shared<double>(0.0);
+  compute(
+      [this, e, drift] {
+        run_.watch.paced(iteration_, e.step.side, [&] { *drift = trainer_.take_pieces(e.step, e.pieces.value()); });
+      },
+      [this, step = e.step, drift] {
+        RelaxedMeter& meter = *run_.relaxed.meter;
+        meter.record_drift(*drift);
+        meter.record_figures(node_.deadlines()->take_figures());
+        if (*drift > run_.relaxed.max_drift.value_or(*drift)) {
+          meter.begin_synchronization(*drift);
+          node_.deadlines()->epochs().call_barrier();
+        }
+        node_.rows_installed(step);
+      });
+}
+
+void Driver::compare_speeds(const InstallRows& e) {
+  std::vector<double> seconds;
+  for (const Piece& piece : e.pieces.value()) {
+    if (piece.slot.kind == RoundKind::kTally && piece.is_current) seconds.push_back(piece.tally.seconds);
+  }
+  if (!run_.rebalances || wants_rebalancing_ || seconds.size() < run_.node.ranks) return;
+  EpochRecord record;
+  record.epoch = e.step.epoch;
+  if (node_.deadlines()->epochs().is_last()) record.last_epoch = record.epoch;
+  wants_rebalancing_ = run_.rebalances(record, seconds);
+}
+
+/// No operation is under way between barriers, so one is started to let the communicator fail with the right suspect.
+void Driver::read_mail() {
+  const double seconds = std::chrono::duration<double>(Clock::now() - origin_).count();
+  node_.deadlines()->time_passed(seconds);
+  for (auto& [sender, message] : mail_.value().receive(seconds)) node_.deadlines()->receive(sender, std::move(message));
+  if (has_broken_link_ || !node_.is_between_barriers()) return;
+  const std::optional<Rank> peer = mail_.value().broken_link();
+  has_broken_link_ = peer.has_value();
+  if (peer) await(communicator_.receive({run_.membership, Purpose::kItemRows}, *peer, {}), [] {});
 }
 
 void Driver::exchange_for_lane(const std::function<OperationHandle(const OperationTag&)>& start) {
@@ -267,6 +357,10 @@ bool Driver::sit_out_pause() const {
 
 void Driver::perform(const MeasureEpoch& e) {
   enter_phase(JobPhase::kEvaluating);
+  if (mail_) {
+    run_.relaxed.meter->end_synchronization();
+    compute([this, e] { trainer_.set_last_epoch(e.epoch, e.is_last); }, [] {});
+  }
   if (in_place_ == nullptr || run_.node.ranks == 1) return measure(e);
   const auto confirm = [this, e] {
     awaits_peers_ = false;
@@ -293,8 +387,7 @@ void Driver::measure(const MeasureEpoch& e) {
   }
   compute(
       [this, e] {
-        const bool stop = run_.trained ? run_.trained->was_stopped : run_.stop.stop_requested();
-        trainer_.measure(e.epoch, stop, run_.group.is_superseded());
+        trainer_.measure(e.epoch, run_.stop.stop_requested(), is_asked_to_adjourn());
         log(trainer_.changed_rows_of_epoch());
       },
       [this] {
@@ -336,16 +429,17 @@ void Driver::perform(const DecideEpoch& e) {
         *goes_on =
             shelf != nullptr ? shelf->decide_and_publish(trainer_, run_.node.rank, e.epoch) : trainer_.decide(e.epoch);
       },
-      [this, goes_on] {
-        const CommCounters counters = communicator_.counters();
+      [this, e, goes_on] {
         outcome_.epochs.push_back(trainer_.last_epoch());
-        outcome_.bytes_sent.push_back(counters.bytes_sent - bytes_before_);
-        bytes_before_ = counters.bytes_sent;
+        outcome_.bytes_sent.push_back(bytes_sent() - bytes_before_);
+        bytes_before_ += outcome_.bytes_sent.back();
         if (monitor::WorkerMeter* const meter = run_.watch.meter) {
           meter->record_bytes_sent(outcome_.bytes_sent.back());
           meter->record_pass(1.0 / run_.node.ranks);
         }
         if (run_.on_epoch) run_.on_epoch(outcome_.epochs.back());
+        if (mail_ && trainer_.is_closing()) node_.deadlines()->epochs().close();
+        if (e.is_tallied) return node_.epoch_decided(true);
         gather_snapshot(outcome_.epochs.back().epoch, [this, goes_on] { end_epoch(*goes_on); });
       });
 }
@@ -355,7 +449,7 @@ void Driver::end_epoch(bool goes_on) {
     outcome_.is_adjourned = adjourns;
     adjourns ? node_.adjourn() : node_.epoch_decided(goes_on);
   };
-  if (!run_.rebalances || !goes_on || trainer_.is_adjourned()) return conclude(trainer_.is_adjourned());
+  if (!run_.rebalances || mail_ || !goes_on || trainer_.is_adjourned()) return conclude(trainer_.is_adjourned());
   const double computed = computed_seconds();
   epoch_seconds_.assign(run_.node.ranks, computed - std::exchange(computed_before_epoch_, computed));
   Exchange seconds{std::as_writable_bytes(std::span(epoch_seconds_)), {}};
@@ -433,6 +527,7 @@ void Driver::perform_effects() {
   for (auto effects = node_.take_effects(); !effects.empty(); effects = node_.take_effects()) {
     for (const Effect& effect : effects) std::visit([this](const auto& e) { perform(e); }, effect);
   }
+  if (mail_) mail_->flush();
 }
 
 void Driver::fail(Failure failure) {
@@ -452,12 +547,15 @@ void Driver::report(Debt debt) {
 }
 
 void Driver::loop() {
-  run_.trained ? node_.start_at_end(run_.trained->epochs) : node_.start();
+  if (mail_ && trainer_.is_closing()) node_.deadlines()->epochs().close();
+  node_.start();
   while (!node_.is_over() && !outcome_.failure) {
     if (run_.group.is_void()) return fail({FailureKind::kAborted, "the membership of the run has changed"});
     perform_effects();
     if (now() >= next_report_) report(Debt::kOfNode);
-    if (const auto event = events_.pop(kLookEvery)) (*event)();
+    const auto event = events_.pop(kLookEvery);
+    if (mail_) read_mail();
+    if (event) (*event)();
     look_at_exchanges();
   }
 }
@@ -471,13 +569,14 @@ void Driver::keep_what_came() {
 
 RankOutcome Driver::run() {
   communicator_.on_change(bell_.ringer());
+  if (mail_) communicator_.mailbox().on_letter(bell_.ringer());
   trainer_.connect(make_link());
   if (run_.node.ranks == 1 && !trainer_.has_facts()) {
     (void)trainer_.facts();
     trainer_.take_facts();
   }
   const Clock::time_point begin = Clock::now();
-  if (!run_.trained) log(trainer_.own_rows());
+  log(trainer_.own_rows());
   const double computed_before = computed_seconds();
   lane_.emplace();
   try {
@@ -504,7 +603,7 @@ RankOutcome Driver::run() {
   keep_what_came();
   outcome_.seconds = std::chrono::duration<double>(Clock::now() - begin).count();
   outcome_.compute_seconds = computed_seconds() - computed_before;
-  outcome_.bytes_sent_at_end = communicator_.counters().bytes_sent - bytes_before_;
+  outcome_.bytes_sent_at_end = bytes_sent() - bytes_before_;
   return std::move(outcome_);
 }
 

@@ -18,6 +18,9 @@
 
 namespace concerto {
 
+class RelaxedMeter;
+class RunSnapshots;
+
 /// How a rank's run ended and what it took.
 struct RankOutcome {
   std::optional<Failure> failure;  ///< of a step or an exchange, or that the roster is void
@@ -30,10 +33,14 @@ struct RankOutcome {
   std::uint64_t progress = 0;             ///< the counter that was last reported
 };
 
-/// Training that no node of collectives has done, and that the trainer has adopted.
-struct TrainedElsewhere {
-  std::uint32_t epochs = 1;  ///< the same on all ranks
-  bool was_stopped = false;  ///< this rank was asked to
+/// What a driver needs at a relaxed level, besides `NodeOptions::deadlines`.
+struct RelaxedRun {
+  RelaxedMeter* meter = nullptr;
+  std::uint32_t number = 0;           ///< It tells this training from earlier ones on the same connections.
+  double most_silent_seconds = 30.0;  ///< A link that carries nothing for so long counts as broken.
+  std::optional<double> max_drift{};  ///< If late rows move the copies further, all workers meet at a barrier.
+  /// If this is false, an epoch that is due for an evaluation is evaluated only if it has a barrier anyway.
+  bool waits_to_evaluate = true;
 };
 
 /// What a driver has to do with its rank's group. As it is made, that of a group in which nothing happens.
@@ -47,8 +54,6 @@ struct GroupLink {
   std::function<void(const Failure&, ErrorReason)> give_up = [](const Failure&, ErrorReason) {};
 };
 
-class RunSnapshots;
-
 struct RankRun {
   NodeOptions node;
   GroupLink group;
@@ -57,13 +62,14 @@ struct RankRun {
   std::function<void(const EpochRecord&)> on_epoch;
   std::stop_token stop;
   StepWatch watch;
-  std::optional<TrainedElsewhere> trained;  ///< then only the end of the run is left
+  RelaxedRun relaxed;
   /// Where each epoch is saved (ShardedTrainer::save_epoch): the distances that replicas go.
   std::optional<std::vector<Rank>> successors;
   RunSnapshots* snapshots = nullptr;  ///< that the trainer is tied to, if any
   bool may_exchange_in_place = true;
   bool keeps_late_rows = true;  ///< Whether rounds that have arrived are still installed after a failure.
-  /// If it is set, it gets the compute time of each worker after each epoch, and all adjourn if it returns true.
+  /// If it is set, it gets the compute time of each worker after each epoch, and all adjourn if it returns true. At
+  /// a relaxed level, the workers need not get the same times.
   std::function<bool(const EpochRecord&, std::span<const double> seconds)> rebalances{};
 };
 

@@ -1,8 +1,6 @@
-// Sweeps of the solvers that solve rows. Every row has one owner. The owner of a narrow row solves it against its
-// mirrors of the other side (mirrors.hpp), and wide rows are solved from sums (wide_rows.hpp). What a sweep needs of
-// the whole fixed matrix comes from the owners in its first rounds.
-//
-// In the replicated layout, the mirrors are the whole matrix itself, and each worker computes the rest on its own.
+// Sets up the mirrors, and does the rounds of a sweep (see mirroring_way.hpp).
+#include "cluster/sync/mirroring_way.hpp"
+
 #include <algorithm>
 #include <array>
 #include <deque>
@@ -17,10 +15,6 @@
 #include "concerto/base/error.hpp"
 
 #include "base/check.hpp"
-#include "cluster/sync/mirrors.hpp"
-#include "cluster/sync/row_rounding.hpp"
-#include "cluster/sync/sharded_way.hpp"
-#include "cluster/sync/wide_rows.hpp"
 #include "compute/row_copies.hpp"
 #include "train/features/row_priors.hpp"
 
@@ -29,215 +23,131 @@ namespace {
 
 constexpr std::array kSides{Side::kUsers, Side::kItems};
 
-class MirroringWay final : public ShardedWay {
- public:
-  MirroringWay(TrainingRun& run, const WorkerLink& link) : ShardedWay(run, link) {
-    const Side home = run.sharding.home;
-    for (const Side side : kSides) deal(side, {});
-    if (!uses_owners_parts()) return;
-    RowSet named = named_rows(run, home);
-    if (run.sharding.has_wide_rows()) take_part_in_wide_rows(named);
-    if (run.has_mirrors()) {
-      add_mirrors(other_side(home), std::move(named));
-      add_mirrors(home, named_rows(run, other_side(home)));
-    }
-    for (const Side side : kSides) {
-      TrainedTable& mine = run.table(side);
-      if (run.has_mirrors()) mine.ratings = run.backend.load_ratings(mine.entries);
-      if (run.objective.needs_gram())
-        mine.own_gram.emplace(run.backend, TableShape{mine.entries.rows, run.options.rank, false},
-                              mine.local(mine.own));
-    }
+}  // namespace
+
+MirroringWay::MirroringWay(TrainingRun& run, const WorkerLink& link) : ShardedWay(run, link) {
+  const Side home = run.sharding.home;
+  for (const Side side : kSides) deal(side, {});
+  if (!uses_owners_parts()) return;
+  RowSet named = named_rows(run, home);
+  if (run.sharding.has_wide_rows()) take_part_in_wide_rows(named);
+  if (run.has_mirrors()) {
+    add_mirrors(other_side(home), std::move(named));
+    add_mirrors(home, named_rows(run, other_side(home)));
   }
-
-  void begin_sweep(Side side) override {
-    TrainedTable& mine = run_.table(side);
-    if (!uses_owners_parts()) {  // After a recovery, the blocks that are solved already are left out.
-      std::vector<bool> is_solved(mine.clocks.size());
-      for (std::size_t b = 0; b < is_solved.size(); ++b) is_solved[b] = mine.clocks[b] == run_.epoch;
-      deal(side, is_solved);
-    }
-    open_sweep(side);
-    // Narrow and wide rows of a block change at different times. A recovery therefore repeats the whole epoch.
-    if (run_.has_mirrors() || has_wide_rows(side)) {
-      for (const RowRange rows : run_.has_mirrors() ? mine.own : std::vector{mine.all_rows()})
-        mine.stamp(rows, run_.epoch);
-    }
+  for (const Side side : kSides) {
+    TrainedTable& mine = run.table(side);
+    if (run.has_mirrors()) mine.ratings = run.backend.load_ratings(mine.entries);
+    if (run.objective.needs_gram())
+      mine.own_gram.emplace(run.backend, TableShape{mine.entries.rows, run.options.rank, false}, mine.local(mine.own));
   }
+}
 
-  /// Mirrors take one more sweep, through host memory, because a failed exchange in place would spoil the result.
-  void solve_final_users() override {
-    if (run_.has_mirrors()) {
-      const auto has_link_failed = std::exchange(run_.has_link_failed, nullptr);
-      run_.momentum = 0.0;
-      open_sweep(Side::kUsers);
-      run_rounds_now(kNoClock, Side::kUsers);
-      if (run_.device != nullptr) run_.end_on_device();
-      run_.has_link_failed = has_link_failed;
-      return;
-    }
-    sweep_.reset();
-    sweep_ = run_.begin_sweep(Side::kUsers);
-    for (const RowRange rows : run_.users.own) {
-      run_.solve(*sweep_, Side::kUsers, {&rows, 1}, 0.0);
-      if (run_.device != nullptr) run_.device->finish();
-      run_.users.read_solved(rows);
-      run_.advance(rows.size());
-    }
+void MirroringWay::begin_sweep(Side side) {
+  TrainedTable& mine = run_.table(side);
+  if (!run_.sharding.is_relaxed &&
+      !uses_owners_parts()) {  // After a recovery, the blocks that are solved already are left out.
+    std::vector<bool> is_solved(mine.clocks.size());
+    for (std::size_t b = 0; b < is_solved.size(); ++b) is_solved[b] = mine.clocks[b] == run_.epoch;
+    deal(side, is_solved);
   }
-
-  void visit_interactions(bool is_needed, const VisitRows& visit) override {
-    if (!run_.has_mirrors()) return ShardedWay::visit_interactions(is_needed, visit);
-    fill_mirrors();
-    const Side home = run_.sharding.home;
-    Mirrors& columns = mirrors(other_side(home));
-    if (!(is_fetched() ? team().any(is_needed) : is_needed)) return;
-    if (!is_fetched()) return visit(run_.home().own, columns.table().buffer());
-    for (std::uint32_t round = 0; round < columns.routes().size(); ++round) {
-      const RowRoute& route = columns.routes()[round];
-      columns.table().unpack_listed(move_now(route, run_.other(home).store).data(), route.received.rows());
-      if (is_needed) visit(own_rows_of(home, round), columns.table().buffer());
-    }
+  open_sweep(side, run_.sharding.is_relaxed);
+  // Narrow and wide rows of a block change at different times. A recovery therefore repeats the whole epoch.
+  if (run_.has_mirrors() || has_wide_rows(side) || run_.sharding.is_relaxed) {
+    for (const RowRange rows : run_.has_mirrors() ? mine.own : std::vector{mine.all_rows()})
+      mine.stamp(rows, run_.epoch);
   }
+}
 
-  void forget_mirrors() override { are_filled_ = false; }
-  void forget_peers() override { is_connected_ = false; }
-  void compare_mirrors(std::uint32_t epoch) override;
-
-  [[nodiscard]] MirrorCopy copy_mirrors(bool is_needed) override {
-    constexpr std::uint64_t kCheapBytes = std::uint64_t{32} << 20U;
-    const auto [table, rows] = lasting_mirrors();
-    if (table == nullptr || (!is_needed && FactorTable::bytes(table->shape()) > kCheapBytes)) return {};
-    if (auto download = table->copy_on_device(true))
-      return {0, rows, [download] { return std::make_shared<const FactorTable>(download()); }};
-    auto copy = std::make_shared<FactorTable>();
-    table->copy_to(*copy);
-    return {0, rows, [taken = std::shared_ptr<const FactorTable>(std::move(copy))] { return taken; }};
+void MirroringWay::solve_final_users() {
+  if (run_.has_mirrors()) {
+    const auto has_link_failed = std::exchange(run_.has_link_failed, nullptr);
+    run_.momentum = 0.0;
+    open_sweep(Side::kUsers, false);
+    run_rounds_now(kNoClock, Side::kUsers);
+    if (run_.device != nullptr) run_.end_on_device();
+    run_.has_link_failed = has_link_failed;
+    return;
   }
-
-  [[nodiscard]] MirrorCopy release_mirrors() override {
-    const auto [table, rows] = lasting_mirrors();
-    if (table == nullptr || run_.device != nullptr) return {};  // A failed exchange may have spoiled those of a GPU.
-    return {0, rows, [taken = std::make_shared<const FactorTable>(std::move(table->factors()))] { return taken; }};
+  sweep_.reset();
+  sweep_ = run_.begin_sweep(Side::kUsers);
+  for (const RowRange rows : run_.users.own) {
+    run_.solve(*sweep_, Side::kUsers, {&rows, 1}, 0.0);
+    if (run_.device != nullptr) run_.device->finish();
+    run_.users.read_solved(rows);
+    run_.advance(rows.size());
   }
+}
 
-  [[nodiscard]] std::vector<TableRows> changed_rows(const StepId& step) const override {
-    const SweepRound& round = rounds_[step.round];
-    if (round.kind != RoundKind::kRows || changes_late(step.side)) return {};
-    return table_rows(step.side, own_rows_of(step.side, round.block));
+void MirroringWay::visit_interactions(bool is_needed, const VisitRows& visit) {
+  if (!run_.has_mirrors()) return ShardedWay::visit_interactions(is_needed, visit);
+  fill_mirrors();
+  const Side home = run_.sharding.home;
+  Mirrors& columns = mirrors(other_side(home));
+  if (!(is_fetched() ? team().any(is_needed) : is_needed)) return;
+  if (!is_fetched()) return visit(run_.home().own, columns.table().buffer());
+  for (std::uint32_t round = 0; round < columns.routes().size(); ++round) {
+    const RowRoute& route = columns.routes()[round];
+    columns.table().unpack_listed(move_now(route, run_.other(home).store).data(), route.received.rows());
+    if (is_needed) visit(own_rows_of(home, round), columns.table().buffer());
   }
-  [[nodiscard]] std::vector<TableRows> changed_rows_of_epoch() const override {
-    std::vector<TableRows> own;
-    for (const Side side : kSides) {
-      if (changes_late(side)) own.append_range(table_rows(side, run_.table(side).own));
-    }
-    return own;
+}
+
+MirrorCopy MirroringWay::copy_mirrors(bool is_needed) {
+  constexpr std::uint64_t kCheapBytes = std::uint64_t{32} << 20U;
+  const auto [table, rows] = lasting_mirrors();
+  if (table == nullptr || (!is_needed && FactorTable::bytes(table->shape()) > kCheapBytes)) return {};
+  if (auto download = table->copy_on_device(true))
+    return {0, rows, [download] { return std::make_shared<const FactorTable>(download()); }};
+  auto copy = std::make_shared<FactorTable>();
+  table->copy_to(*copy);
+  return {0, rows, [taken = std::shared_ptr<const FactorTable>(std::move(copy))] { return taken; }};
+}
+
+MirrorCopy MirroringWay::release_mirrors() {
+  const auto [table, rows] = lasting_mirrors();
+  if (table == nullptr || run_.device != nullptr) return {};  // A failed exchange may have spoiled those of a GPU.
+  return {0, rows, [taken = std::make_shared<const FactorTable>(std::move(table->factors()))] { return taken; }};
+}
+
+std::vector<TableRows> MirroringWay::changed_rows(const StepId& step) const {
+  const SweepRound& round = rounds_[step.round];
+  if (round.kind != RoundKind::kRows || changes_late(step.side)) return {};
+  return table_rows(step.side, own_rows_of(step.side, round.block));
+}
+
+std::vector<TableRows> MirroringWay::changed_rows_of_epoch() const {
+  std::vector<TableRows> own;
+  for (const Side side : kSides) {
+    if (changes_late(side)) own.append_range(table_rows(side, run_.table(side).own));
   }
+  return own;
+}
 
-  [[nodiscard]] MoveFacts facts() const override;
+const RowStore* MirroringWay::all_items() {
+  if (!run_.has_mirrors()) return nullptr;
+  fill_mirrors();
+  return has_everyone_all_items_ ? &mirrors(Side::kItems).table() : nullptr;
+}
 
- private:
-  /// The rounds in which the rows of one side are solved.
-  struct Dealt {
-    TableShards shards;
-    std::uint32_t rounds = 1;
-    bool exchanges = true;
-    std::vector<RowRoute> to_replicas;  ///< By round, in the replicated layout.
-    std::vector<RowList> wide;          ///< By round, its own wide rows.
-    std::uint64_t sent_floats = 0;      ///< In the last sweep.
-  };
-
-  [[nodiscard]] bool is_fetched() const noexcept { return run_.sharding.fetch_rounds > 0; }
-  [[nodiscard]] bool has_wide_rows(Side side) const noexcept { return wide_ && side != run_.sharding.home; }
-  [[nodiscard]] bool changes_late(Side side) const noexcept { return is_fetched() || has_wide_rows(side); }
-  /// Returns whether the Gram matrices and samples are made from the owners' rows, and not from whole matrices.
-  [[nodiscard]] bool uses_owners_parts() const noexcept { return run_.has_mirrors() || run_.sharding.has_wide_rows(); }
-  [[nodiscard]] bool rounds_rows() const noexcept { return run_.sharding.sends_changes && run_.sharding.ranks > 1; }
-  [[nodiscard]] Dealt& dealt(Side side) { return dealt_.at(static_cast<std::size_t>(side)); }
-  [[nodiscard]] const Dealt& dealt(Side side) const { return dealt_.at(static_cast<std::size_t>(side)); }
-  [[nodiscard]] Mirrors& mirrors(Side side) const { return *mirrors_.at(static_cast<std::size_t>(side)); }
-  /// Returns the table in which sweeps read the rows of `side`.
-  [[nodiscard]] RowStore& copies_of(Side side) {
-    return run_.has_mirrors() ? mirrors(side).table() : run_.table(side).store;
-  }
-  [[nodiscard]] std::vector<RowRange> own_rows_of(Side side, std::uint32_t round) const {
-    return rows_of_round(dealt(side).shards, run_.sharding.rank, round);
-  }
-  /// Returns the route of a round of narrow rows.
-  [[nodiscard]] const RowRoute& route_of(Side side, std::uint32_t round) const {
-    if (!run_.has_mirrors()) return dealt(side).to_replicas[round];
-    return mirrors(is_fetched() ? other_side(side) : side).routes()[round];
-  }
-  [[nodiscard]] std::size_t gram_floats() const {
-    return run_.objective.needs_gram() ? SystemLayout{run_.options.rank, false}.gram_floats() : 0;
-  }
-
-  [[nodiscard]] const RowStore* all_items() override {
-    if (!run_.has_mirrors()) return nullptr;
-    fill_mirrors();
-    return has_everyone_all_items_ ? &mirrors(Side::kItems).table() : nullptr;
-  }
-  [[nodiscard]] bool has_plain_user_entries() const override {
-    return run_.sharding.home == Side::kUsers && mirrors(Side::kItems).is_complete();
-  }
-
-  [[nodiscard]] bool measure_mirrored_ratings(const Scorer& given, const MeasuredPart& part,
-                                              MetricSums& sums) override {
-    if (!run_.has_mirrors() || is_fetched()) return false;
-    Scorer scorer = given;
-    Mirrors& items = mirrors(Side::kItems);
-    MeasuredPart& ratings = &part == &run_.test ? mirrored_test_ : mirrored_validation_;
-    if (ratings.own == nullptr) ratings.own = &(ratings.taken = items.with_rows_as_items(*part.own));
-    scorer.resident = ratings.resident.load(run_.backend, ratings.taken, nullptr);
-    score_with(items.table(), ratings.taken, scorer);
-    sums.measure_ratings(scorer, ratings.taken);
-    return true;
-  }
-
-  void deal(Side side, const std::vector<bool>& is_solved);
-  void take_part_in_wide_rows(RowSet& named);
-  void add_mirrors(Side side, RowSet named);
-  void connect();
-  void fill_mirrors();
-  void open_sweep(Side side);
-  void begin_solving();
-  [[nodiscard]] std::unique_ptr<RowSweep> begin_rows(std::uint32_t round);
-  void solve_rows(const StepId& step);
-  [[nodiscard]] std::pair<RowStore*, std::shared_ptr<const std::vector<RowIndex>>> lasting_mirrors();
-
-  [[nodiscard]] RoundShape shape_of(std::uint32_t index) const override;
-  void compute(const StepId& step, std::span<float> outgoing) override;
-  void take_up(const StepId& step, std::span<float> incoming) override;
-
-  std::array<Dealt, 2> dealt_;
-  std::array<std::unique_ptr<Mirrors>, 2> mirrors_;
-  std::optional<WideRows> wide_;
-  MeasuredPart mirrored_test_;
-  MeasuredPart mirrored_validation_;
-  RowRounding rounding_{run_};
-  bool is_connected_ = false;
-  bool are_filled_ = false;  ///< Whether the mirrors and the wide rows equal their owners' rows between sweeps.
-  bool has_everyone_all_items_ = false;
-
-  // The present sweep.
-  Side side_ = Side::kItems;
-  bool is_solving_ = false;
-  BackendFloats totals_{run_.backend, "Gram matrices"};
-  SampledRows sampled_;
-  RowStore pool_;  ///< The sampled rows.
-  RowRoute to_pool_;
-  BackendFloats packed_candidates_{run_.backend, "negatives of the softmax loss"};
-  std::unique_ptr<Buffer> samples_;         ///< They refer to `pool_`.
-  std::unique_ptr<Buffer> wide_samples_;    ///< Those that this worker owns. They refer to its own rows.
-  std::unique_ptr<Buffer> narrow_samples_;  ///< They refer to the mirrors.
-  std::unique_ptr<RowSweep> sweep_;
-};
+bool MirroringWay::measure_mirrored_ratings(const Scorer& given, const MeasuredPart& part, MetricSums& sums) {
+  if (!run_.has_mirrors() || is_fetched()) return false;
+  Scorer scorer = given;
+  Mirrors& items = mirrors(Side::kItems);
+  MeasuredPart& ratings = &part == &run_.test ? mirrored_test_ : mirrored_validation_;
+  if (ratings.own == nullptr) ratings.own = &(ratings.taken = items.with_rows_as_items(*part.own));
+  scorer.resident = ratings.resident.load(run_.backend, ratings.taken, nullptr);
+  score_with(items.table(), ratings.taken, scorer);
+  sums.measure_ratings(scorer, ratings.taken);
+  return true;
+}
 
 void MirroringWay::deal(Side side, const std::vector<bool>& is_solved) {
   Dealt& mine = dealt(side);
   TableShards shards = run_.plan.of(side);
   mine.rounds = run_.sharding.rounds_of(side);
-  deal_rounds(shards, run_.sharding.ranks, mine.rounds, is_solved, is_fetched() || run_.sharding.is_on_gpus);
+  deal_rounds(shards, run_.sharding.ranks, mine.rounds, is_solved,
+              is_fetched() || run_.sharding.is_on_gpus || run_.sharding.is_relaxed);
   if (shards.rounds != mine.shards.rounds) mine.to_replicas.clear();
   mine.shards = std::move(shards);
 }
@@ -318,7 +228,7 @@ std::pair<RowStore*, std::shared_ptr<const std::vector<RowIndex>>> MirroringWay:
   return {&kept.table(), kept.rows()};
 }
 
-void MirroringWay::open_sweep(Side side) {
+void MirroringWay::open_sweep(Side side, bool is_relaxed) {
   sweep_.reset();  // The next one may reuse its memory.
   for (auto* samples : {&samples_, &wide_samples_, &narrow_samples_}) samples->reset();
   sampled_ = {};
@@ -345,20 +255,25 @@ void MirroringWay::open_sweep(Side side) {
                                            run_.epoch);
   }
   if (sampled_.draw) {
-    if (!pool_.exists()) {  // One size serves all sweeps, because a GPU's memory pool reuses only equal sizes.
-      const RowIndex most = run_.solver()->most_sampled_rows(std::max(run_.plan.users.rows, run_.plan.items.rows));
-      pool_ = RowStore::zeros(run_.backend, {most, run_.options.rank, false});
-    }
-    to_pool_ = route_to_all(fixed.store, *fixed.shards, run_.sharding, sampled_.rows, pool_);
+    // One size serves all sweeps, because a GPU's memory pool reuses only equal sizes.
+    const RowIndex most = run_.solver()->most_sampled_rows(
+        run_.sharding.is_relaxed ? fixed.shards->rows : std::max(run_.plan.users.rows, run_.plan.items.rows));
+    if (!pool().exists() || pool().shape().rows < most)
+      pool() = RowStore::zeros(run_.backend, {most, run_.options.rank, false});
+    to_pool_ = route_to_all(fixed.store, *fixed.shards, run_.sharding, sampled_.rows, pool());
   }
   rounds_ = plan_rounds({.has_totals = uses_owners_parts() && gram_floats() > 0,
                          .has_samples = sampled_.draw != nullptr,
                          .row_rounds = mine.rounds,
                          .sends_rows = mine.exchanges,
                          .tiles = has_wide_rows(side) ? wide_->tiles() : 0,
-                         .passes = has_wide_rows(side) ? wide_->passes() : 0});
+                         .passes = has_wide_rows(side) ? wide_->passes() : 0,
+                         .is_relaxed = is_relaxed,
+                         .has_tally = is_relaxed && side == Side::kUsers});
+  if (is_relaxed) weigh_rounds();
   mine.sent_floats = 0;
   for (std::uint32_t round = 0; round < rounds_.size(); ++round) {
+    if (rounds_[round].kind == RoundKind::kTally) continue;
     const RoundShape shape = shape_of(round);
     for (Rank peer = 0; peer < shape.to.size(); ++peer)
       mine.sent_floats += peer == run_.sharding.rank ? 0 : shape.to[peer].size() * shape.width;
@@ -372,7 +287,7 @@ void MirroringWay::begin_solving() {
     sweep_ = run_.begin_sweep(side_);
     return;
   }
-  if (sampled_.draw) samples_ = sampled_.draw(run_.backend, pool_.buffer());
+  if (sampled_.draw) samples_ = sampled_.draw(run_.backend, pool().buffer());
   if (!has_wide_rows(side_)) return;
   const TrainedTable& home = run_.home();
   FixedSide own = whole_fixed_side(run_.data, run_.sharding.home, home.store.buffer());
@@ -409,8 +324,8 @@ std::unique_ptr<RowSweep> MirroringWay::begin_rows(std::uint32_t round) {
       targets.push_back(slots[k]);
     }
     CONCERTO_CHECK(held.size() + sources.size() <= table.shape().rows, "the candidates do not fit behind the mirrors");
-    float* const packed = packed_candidates_.resize(pool_.shape().rows * pool_.row_floats()).data();
-    if (!sources.empty()) pool_.pack_listed(pool_.list(sources).rows(), packed);
+    float* const packed = packed_candidates_.resize(pool().shape().rows * pool().row_floats()).data();
+    if (!sources.empty()) pool().pack_listed(pool().list(sources).rows(), packed);
     table.unpack_listed(packed, table.list(targets).rows());
   }
   narrow_samples_.reset();  // The next ones may reuse their memory.
@@ -459,11 +374,13 @@ RoundShape MirroringWay::shape_of(std::uint32_t index) const {
   if (round.kind == RoundKind::kSamples) return to_pool_.shape;
   if (round.kind == RoundKind::kTotals) {
     const Rank workers = run_.sharding.ranks;
-    return {std::vector(workers, RowRange{0, 1}), back_to_back(std::vector<RowIndex>(workers, 1)), gram_floats()};
+    return {std::vector(workers, RowRange{0, 1}), back_to_back(std::vector<RowIndex>(workers, 1)),
+            uses_owners_parts() ? gram_floats() : 0};
   }
+  if (round.kind == RoundKind::kWideRows) return wide_.value().route(round.block).shape;
   if (round.kind != RoundKind::kRows) return wide_.value().shape_of(round);
   RoundShape shape = route_of(side_, round.block).shape;
-  if (rounds_rows()) shape.width = rounding_.width();
+  if (rounds_rows()) shape.width = codec_.width(RowEncoding::kChanges);
   return shape;
 }
 
@@ -473,6 +390,7 @@ void MirroringWay::compute(const StepId& step, std::span<float> outgoing) {
   TrainedTable& fixed = run_.other(side_);
   if (round.kind == RoundKind::kSamples) return fixed.store.pack_listed(to_pool_.sent.rows(), outgoing.data());
   if (round.kind == RoundKind::kTotals) {
+    if (outgoing.empty()) return;
     if (run_.device != nullptr) return fixed.own_gram.value().sum_on_device(fixed.store.buffer(), outgoing);
     return void(std::ranges::copy(fixed.gram_of_own(), outgoing.begin()));
   }
@@ -480,9 +398,10 @@ void MirroringWay::compute(const StepId& step, std::span<float> outgoing) {
   if (round.kind != RoundKind::kRows) return wide_.value().compute(round, outgoing);
   const std::span<const RowIndex> sent = route_of(side_, round.block).sent.rows();
   if (is_fetched()) return fixed.store.pack_listed(sent, outgoing.data());
-  if (rounds_rows())
-    return rounding_.solve_and_encode(
-        moved.store, sent, step.epoch, [&] { solve_rows(step); }, outgoing);
+  if (rounds_rows()) {
+    return copy_from_host(
+        run_.backend, codec_.encode(moved.store, sent, changes_in(step.epoch), [&] { solve_rows(step); }), outgoing);
+  }
   solve_rows(step);
   moved.store.pack_listed(sent, outgoing.data());
 }
@@ -490,7 +409,7 @@ void MirroringWay::compute(const StepId& step, std::span<float> outgoing) {
 void MirroringWay::take_up(const StepId& step, std::span<float> incoming) {
   const SweepRound& round = rounds_[step.round];
   TrainedTable& moved = run_.table(side_);
-  if (round.kind == RoundKind::kSamples) return pool_.unpack_listed(incoming.data(), to_pool_.received.rows());
+  if (round.kind == RoundKind::kSamples) return pool().unpack_listed(incoming.data(), to_pool_.received.rows());
   if (round.kind == RoundKind::kTotals) return add_in_order(run_.backend, incoming, totals_.resize(gram_floats()));
   if (round.kind != RoundKind::kRows) {
     wide_.value().take_up(round, incoming);
@@ -503,18 +422,20 @@ void MirroringWay::take_up(const StepId& step, std::span<float> incoming) {
     copies_of(other_side(side_)).unpack_listed(incoming.data(), received);
     return solve_rows(step);
   }
-  rounds_rows() ? rounding_.apply(incoming, step.epoch, copies_of(side_), received)
-                : copies_of(side_).unpack_listed(incoming.data(), received);
+  rounds_rows()
+      ? codec_.install(copy_to_host(run_.backend, incoming), changes_in(step.epoch), copies_of(side_), received)
+      : copies_of(side_).unpack_listed(incoming.data(), received);
   const TableShards& shards = dealt(side_).shards;
   for (std::size_t b = 0; b < shards.blocks.size() && !run_.has_mirrors(); ++b) {
     if (shards.rounds[b] == round.block) moved.stamp(shards.blocks[b], step.epoch);
   }
 }
 
-/// Only copies that their holders compute can drift: wide rows, and mirrors that get changes. The others are
-/// overwritten in every sweep.
+/// Only wide rows, mirrors that get changes, and those that can miss a deadline can drift. The others are overwritten
+/// in every sweep.
 void MirroringWay::compare_mirrors(std::uint32_t epoch) {
-  if (!run_.has_mirrors() || (!wide_ && !rounds_rows())) return;
+  const bool compares_narrow = rounds_rows() || run_.sharding.is_relaxed;
+  if (!run_.has_mirrors() || (!wide_ && !compares_narrow)) return;
   const Rank workers = run_.sharding.ranks;
   std::array<std::vector<std::uint64_t>, 2> sent{std::vector<std::uint64_t>(workers),
                                                  std::vector<std::uint64_t>(workers)};
@@ -538,7 +459,7 @@ void MirroringWay::compare_mirrors(std::uint32_t epoch) {
     };
     for (std::uint32_t tile = 0; has_wide_rows(side) && tile < wide_->tiles(); ++tile)
       add_route(wide_->route(tile), wide_->table());
-    for (std::uint32_t round = 0; rounds_rows() && round < dealt(side).rounds; ++round)
+    for (std::uint32_t round = 0; compares_narrow && round < dealt(side).rounds; ++round)
       add_route(route_of(side, round), copies_of(side));
   }
   if (run_.is_in_place()) run_.device->finish();
@@ -575,8 +496,6 @@ MoveFacts MirroringWay::facts() const {
           load_of({&run_.plan.users, &run_.plan.items}, sharding.ranks),
           (dealt(Side::kUsers).sent_floats + dealt(Side::kItems).sent_floats) * sizeof(float)};
 }
-
-}  // namespace
 
 std::unique_ptr<ShardedWay> make_mirroring_way(TrainingRun& run, const WorkerLink& link) {
   return std::make_unique<MirroringWay>(run, link);

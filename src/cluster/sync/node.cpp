@@ -12,9 +12,15 @@ namespace concerto {
 Node::Node(const NodeOptions& options, Incarnation incarnation) : options_(options), incarnation_(incarnation) {
   CONCERTO_CHECK(options.epochs > 0, "a run of no epochs");
   epoch_ = std::min(options.first_epoch, options.epochs);
+  if (!options.deadlines || options.first_epoch > options.epochs) return;
+  decided_ = epoch_ - 1;
+  deadlines_.emplace(*options.deadlines,
+                     Deadlines::Job{options.rank, options.ranks, options.has_two_sweeps, decided_, options.epochs});
 }
 
 std::vector<Effect> Node::take_effects() {
+  if (deadlines_ && phase_ == Phase::kTraining) apply_deadlines();
+  if (deadlines_ && phase_ > Phase::kExchangingFacts && phase_ < Phase::kPreparingResult) deadlines_->release(out_);
   return std::exchange(out_.effects, {});
 }
 
@@ -31,15 +37,9 @@ void Node::start() {
   exchange(Phase::kExchangingFacts, ExchangeFacts{}, &Node::facts_exchanged);
 }
 
-void Node::start_at_end(std::uint32_t epochs) {
-  CONCERTO_CHECK(phase_ == Phase::kIdle && epochs > 0, "a node is started once, after some training");
-  epoch_ = options_.epochs = epochs;
-  phase_ = Phase::kMeasuring;
-  out_.push(MeasureEpoch{epoch_});
-}
-
 void Node::facts_exchanged() {
   if (phase_ != Phase::kExchangingFacts) return;
+  if (deadlines_) return continue_relaxed();
   if (options_.first_epoch <= options_.epochs) return begin_sweep(Side::kItems);
   phase_ = Phase::kPreparingResult;
   out_.push(PrepareResult{});
@@ -49,18 +49,65 @@ void Node::begin_sweep(Side side) {
   phase_ = Phase::kBeginningSweep;
   side_ = side;
   sweep_ = {};
-  out_.push(BeginSweep{epoch_, side});
+  out_.push(BeginSweep{epoch_, side, std::exchange(iteration_, std::nullopt)});
+}
+
+void Node::continue_relaxed() {
+  Deadlines& deadlines = deadlines_.value();
+  if (!is_at_barrier_ && !iteration_ && decided_ == deadlines.epochs().completed()) {
+    const bool is_new = deadlines.enter_sweep();
+    iteration_ = {options_.first_epoch + deadlines.iteration(), is_new, deadlines.epochs().is_last()};
+  }
+  epoch_ = decided_ + 1;
+  if (is_at_barrier_ && epoch_ == deadlines.epochs().completed()) {
+    phase_ = Phase::kMeasuring;
+    out_.push(MeasureEpoch{epoch_, deadlines.epochs().is_last()});
+  } else if (decided_ < deadlines.epochs().completed()) {
+    phase_ = Phase::kDecidingTallied;
+    out_.push(DecideEpoch{epoch_, true});
+  } else {
+    begin_sweep(deadlines.side());
+  }
+}
+
+void Node::apply_deadlines() {
+  Deadlines& deadlines = deadlines_.value();
+  const auto pass_on = [this](std::vector<Piece> pieces) {
+    for (Effect& effect : std::exchange(scheduled_.effects, {})) {
+      if (const auto* run = std::get_if<RunStep>(&effect)) next_step_ = run->step;
+      if (const auto* install = std::get_if<InstallRows>(&effect))
+        out_.push(InstallRows{install->step, std::exchange(pieces, {})});
+    }
+  };
+  pass_on({});
+  while (auto complete = deadlines.complete_round()) {
+    sweep_.rows_exchanged({epoch_, side_, complete->first}, scheduled_);
+    pass_on(std::move(complete->second));
+  }
+  if (!next_step_) return;
+  const StepId step = *next_step_;
+  if (std::optional<StepOrder> order = deadlines.begin_step(step.round)) {
+    next_step_.reset();
+    out_.push(RunStep{step, std::move(order)});
+  }
+}
+
+bool Node::is_between_barriers() const noexcept {
+  return deadlines_ && !is_at_barrier_ && phase_ > Phase::kExchangingFacts && phase_ < Phase::kPreparingResult;
 }
 
 void Node::sweep_begun(std::vector<SweepRound> rounds) {
   if (phase_ != Phase::kBeginningSweep) return;
   CONCERTO_CHECK(!rounds.empty(), "a sweep of no rounds");
   phase_ = Phase::kTraining;
-  sweep_ = {epoch_, side_, std::move(rounds), options_.ranks, out_};
+  if (deadlines_) deadlines_->set_rounds(rounds);
+  sweep_ = {epoch_, side_, std::move(rounds), options_.ranks, effects_of_sweep(), deadlines_.has_value()};
 }
 
-void Node::step_finished(const StepId& step) {
-  if (phase_ == Phase::kTraining) sweep_.step_finished(step, out_);
+void Node::step_finished(const StepId& step, std::vector<Piece> pieces) {
+  if (phase_ != Phase::kTraining) return;
+  if (deadlines_) deadlines_->end_step(std::move(pieces));
+  sweep_.step_finished(step, effects_of_sweep());
 }
 
 void Node::rows_exchanged(const StepId& step) {
@@ -69,8 +116,12 @@ void Node::rows_exchanged(const StepId& step) {
 
 void Node::rows_installed(const StepId& step) {
   if (phase_ != Phase::kTraining) return;
-  sweep_.rows_installed(step, out_);
+  sweep_.rows_installed(step, effects_of_sweep());
   if (!sweep_.is_complete()) return;
+  if (deadlines_) {
+    is_at_barrier_ = deadlines_->end_sweep();
+    return continue_relaxed();
+  }
   if (side_ == Side::kItems && options_.has_two_sweeps) return begin_sweep(Side::kUsers);
   phase_ = Phase::kMeasuring;
   out_.push(MeasureEpoch{epoch_});
@@ -91,8 +142,12 @@ void Node::sums_exchanged() {
 }
 
 void Node::epoch_decided(bool goes_on) {
-  if (phase_ != Phase::kDeciding) return;
-  if (goes_on && epoch_ < options_.epochs) {
+  if (phase_ != Phase::kDeciding && phase_ != Phase::kDecidingTallied) return;
+  decided_ = epoch_;
+  if (phase_ == Phase::kDecidingTallied) return continue_relaxed();
+  if (goes_on && epoch_ < options_.epochs && !(deadlines_ && deadlines_->epochs().is_last())) {
+    is_at_barrier_ = false;
+    if (deadlines_) return continue_relaxed();
     ++epoch_;
     begin_sweep(Side::kItems);
   } else {
@@ -141,10 +196,11 @@ Heartbeat Node::heartbeat() const {
 bool Node::owes() const {
   switch (phase_) {
     case Phase::kTraining:
-      return sweep_.owes();
+      return sweep_.owes() && !(deadlines_ && deadlines_->is_holding());
     case Phase::kBeginningSweep:
     case Phase::kMeasuring:
     case Phase::kDeciding:
+    case Phase::kDecidingTallied:
     case Phase::kPreparingResult:
     case Phase::kMeasuringResult:
     case Phase::kTakingResult:
@@ -162,6 +218,7 @@ std::string Node::place() const {
     case Phase::kMeasuring:
     case Phase::kExchangingSums:
     case Phase::kDeciding:
+    case Phase::kDecidingTallied:
       return fmt::format("epoch {}, evaluation", epoch_);
     case Phase::kPreparingResult:
     case Phase::kExchangingResult:

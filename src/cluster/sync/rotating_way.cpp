@@ -9,6 +9,7 @@
 #include "base/check.hpp"
 #include "base/system/pages.hpp"
 #include "base/thread_pool.hpp"
+#include "cluster/sync/row_codec.hpp"
 #include "cluster/sync/sharded_way.hpp"
 #include "data/dataset.hpp"
 #include "train/solvers/sgd_step.hpp"
@@ -35,7 +36,6 @@ class RotatingWay final : public ShardedWay {
  public:
   RotatingWay(TrainingRun& run, const WorkerLink& link) : ShardedWay(run, link) {
     run.is_home_apart = true;
-    rounds_ = plan_rounds(rotation_);
     ThreadPool pool(run.device != nullptr ? threads_of(run.options) : 1);
     grids_.reserve(parts_.size());
     for (const RowRange items : parts_) {
@@ -53,10 +53,56 @@ class RotatingWay final : public ShardedWay {
 
   void begin_sweep(Side) override {
     stamp(kNoClock);
+    rotation_.alternates = is_relaxed();
+    rounds_ = plan_rounds(rotation_, is_relaxed());
+    for (std::uint32_t round = 0; round < rounds_.size() && is_relaxed(); ++round) {
+      if (rounds_[round].kind != RoundKind::kPart) continue;
+      rounds_[round].block = part_at(run_.sharding.rank, round);
+      rounds_[round].pass = 0;
+      rounds_[round].work = 1.0 + static_cast<double>(grids_[rounds_[round].block].entries);
+    }
     run_.advance(1);
   }
 
+  /// A worker that skips a part passes it on as it is. If any worker is absent, nobody can know who trains a part next,
+  /// so it goes to all.
+  [[nodiscard]] std::vector<Piece> make_pieces(const StepId& step, const StepOrder& order) override {
+    if (rounds_[step.round].kind != RoundKind::kPart) return std::vector(order.absent.size(), Piece{make_payload({})});
+    if (!order.skips) {
+      train_part(step);
+      versions_[order.block] = order.version;
+    }
+    const Piece piece{make_payload(read_part(order.block)), RowEncoding::kExact, versions_[order.block]};
+    const bool goes_to_all = std::ranges::contains(order.absent, true);
+    std::vector<Piece> pieces(order.absent.size());
+    for (Rank peer = 0; peer < pieces.size(); ++peer) {
+      if (passes_to(run_.sharding.rank, peer, step.round) || (goes_to_all && peer != run_.sharding.rank))
+        pieces[peer] = piece;
+    }
+    return pieces;
+  }
+
+  void take_pieces(const StepId& /*step*/, std::span<const Piece> pieces) override {
+    for (const Piece& piece : pieces) {
+      const std::uint32_t part = piece.slot.block;
+      if (piece.slot.kind != RoundKind::kPart || piece.version < versions_.at(part)) continue;
+      CONCERTO_CHECK(floats_of(piece.payload).size() == parts_[part].size() * row_floats_, "a part has the wrong size");
+      versions_[part] = piece.version;
+      install_and_measure(
+          piece, [&] { return read_part(part); },
+          [&] {
+            if (piece.bytes() == 0) return;
+            run_.table(circulating_)
+                .store.unpack(scratch_.view_of_host(floats_of(piece.payload)).data(),
+                              std::array{RowRun{parts_[part], 0}});
+          });
+    }
+  }
+
+  void forget_peers() override { versions_.assign(parts_.size(), 0); }
+
   [[nodiscard]] std::vector<TableRows> changed_rows(const StepId& step) const override {
+    if (rounds_[step.round].kind != RoundKind::kPart) return {};
     return {{circulating_, parts_[part_at(run_.sharding.rank, step.round)]}};
   }
   [[nodiscard]] std::vector<TableRows> changed_rows_of_epoch() const override {
@@ -95,11 +141,14 @@ class RotatingWay final : public ShardedWay {
     EntryIndex entries = 0;
   };
 
+  [[nodiscard]] bool is_relaxed() const noexcept { return run_.sharding.is_relaxed; }
+  /// At a relaxed level, one round precedes those of the rotation.
+  [[nodiscard]] std::uint32_t turn_of(std::uint32_t round) const noexcept { return is_relaxed() ? round - 1 : round; }
   [[nodiscard]] std::uint32_t part_at(Rank rank, std::uint32_t round) const {
-    return rotation_.part(rank, run_.epoch, round);
+    return rotation_.part(rank, is_relaxed() ? iteration_ : run_.epoch, turn_of(round));
   }
   [[nodiscard]] bool passes_to(Rank from, Rank to, std::uint32_t round) const {
-    return from != to && (round >= rotation_.passes() || rotation_.next(from) == to);
+    return from != to && (turn_of(round) >= rotation_.passes() || rotation_.next(from) == to);
   }
 
   [[nodiscard]] RoundShape shape_of(std::uint32_t round) const override {
@@ -113,14 +162,25 @@ class RotatingWay final : public ShardedWay {
     return {std::move(to), back_to_back(from), row_floats_};
   }
 
+  [[nodiscard]] std::vector<float> read_part(std::uint32_t part) {
+    const std::span<float> packed = scratch_.resize(parts_[part].size() * row_floats_);
+    if (!packed.empty()) run_.table(circulating_).store.pack(std::array{RowRun{parts_[part], 0}}, packed.data());
+    return copy_to_host(run_.backend, packed);
+  }
+
   void compute(const StepId& step, std::span<float> outgoing) override {
+    train_part(step);
+    const RowRun run{parts_[part_at(run_.sharding.rank, step.round)], 0};
+    if (!outgoing.empty()) run_.table(circulating_).store.pack({&run, 1}, outgoing.data());
+  }
+
+  void train_part(const StepId& step) {
     epoch_ = step.epoch;
     const std::uint32_t part = part_at(run_.sharding.rank, step.round);
     RowStore& store = run_.table(circulating_).store;
     run_.backend.sgd_epoch(sgd_step(run_.options, run_.objective, step.epoch, part, rotation_.parts(),
                                     {grids_[part].blocks.get(), &run_.home().store.buffer(), &store.buffer()}));
     store.note_changed(parts_[part]);
-    if (!outgoing.empty()) store.pack(std::array{RowRun{parts_[part], 0}}, outgoing.data());
     run_.advance(grids_[part].entries);
     constexpr double kWorkOfFactor = 16.0;  // An update is bound by memory, not by its few multiply-adds.
     run_.pace(kWorkOfFactor * run_.options.rank * static_cast<double>(grids_[part].entries));
@@ -151,6 +211,8 @@ class RotatingWay final : public ShardedWay {
   std::vector<EntryIndex> item_counts_ = counts_of(run_, circulating_);
   std::size_t row_floats_ = packed_floats(run_.shape(circulating_), true);
   std::vector<Grid> grids_;
+  /// At a relaxed level, by part, the `StepOrder::version` of the last step that has gone into this worker's copy.
+  std::vector<std::uint64_t> versions_ = std::vector<std::uint64_t>(parts_.size());
 };
 
 }  // namespace

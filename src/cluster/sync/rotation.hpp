@@ -23,6 +23,9 @@ struct Rotation {
   Rank ranks = 1;
   std::uint32_t parts_per_rank = 2;
   std::uint64_t seed = 1;
+  /// Whether the parts of a group change places in every epoch, so that a slow worker does not always skip the same
+  /// ones.
+  bool alternates = false;
 
   [[nodiscard]] std::uint32_t parts() const noexcept { return ranks * parts_per_rank; }
   /// Steps of a rank in an epoch, numbered from 0 as rounds: one a part, parts_per_rank a stratum.
@@ -38,7 +41,7 @@ struct Rotation {
   /// The part that `rank` works on in a round.
   [[nodiscard]] std::uint32_t part(Rank rank, std::uint32_t epoch, std::uint32_t round) const noexcept {
     const std::uint64_t group = (std::uint64_t{rank} + stratum(round) + first_shift(epoch)) % ranks;
-    return static_cast<std::uint32_t>(group) * parts_per_rank + round % parts_per_rank;
+    return static_cast<std::uint32_t>(group) * parts_per_rank + (round + (alternates ? epoch : 0)) % parts_per_rank;
   }
   /// To whom `rank` passes its parts, and from whom it takes them.
   [[nodiscard]] Rank next(Rank rank) const noexcept { return (rank + ranks - 1) % ranks; }

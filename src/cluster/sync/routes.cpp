@@ -1,7 +1,10 @@
 // Builds routes from lists of rows (see routes.hpp).
 #include "cluster/sync/routes.hpp"
 
+#include <algorithm>
 #include <utility>
+
+#include "train/row_set.hpp"
 
 namespace concerto {
 namespace {
@@ -35,6 +38,17 @@ RowRoute make_route(const RowStore& source, const RowsByPeer& sent, const RowSto
   std::vector<RowRange> parts;
   std::vector<RowIndex> rows = join_lists(sent, parts);
   return route_from(source, std::move(rows), std::move(parts), destination, received);
+}
+
+const DistinctRows& RowRoute::distinct_sent(Backend& backend) const {
+  if (distinct) return *distinct;
+  const std::span<const RowIndex> listed = sent.host_rows();
+  RowSet set(listed.empty() ? 0 : std::ranges::max(listed) + 1);
+  set.add(listed);
+  DistinctRows& made = distinct.emplace(RowList(backend, set.number()));
+  made.places.reserve(listed.size());
+  for (const RowIndex row : listed) made.places.push_back(set.index(row));
+  return made;
 }
 
 RowRoute route_to_all(const RowStore& source, const TableShards& shards, const ShardedOptions& sharding,

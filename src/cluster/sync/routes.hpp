@@ -1,6 +1,7 @@
 // A route lists the rows that one round moves from their owners' matrix into other workers' tables.
 #pragma once
 
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -11,10 +12,20 @@
 
 namespace concerto {
 
+/// A list without its repetitions.
+struct DistinctRows {
+  RowList rows;
+  std::vector<RowIndex> places;  ///< For each element of the list, its place in `rows`.
+};
+
 struct RowRoute {
   RowList sent;      ///< The row of the source matrix for each row of the outgoing array.
   RowList received;  ///< The row of the destination for each row of the incoming array.
   RoundShape shape;
+  mutable std::optional<DistinctRows> distinct{};
+
+  /// Returns the distinct rows of `sent`, so that each is encoded only once.
+  [[nodiscard]] const DistinctRows& distinct_sent(Backend& backend) const;
 };
 
 /// Concatenates the lists, and returns the part of each in `parts`. A list that equals the one before it shares its

@@ -10,6 +10,7 @@
 #include "cluster/recovery/lost_blocks.hpp"
 #include "cluster/sync/interactions.hpp"
 #include "cluster/sync/sharded_way.hpp"
+#include "cluster/sync/tallies.hpp"
 #include "train/features/row_priors.hpp"
 #include "train/metrics/stopwatch.hpp"
 #include "train/solvers/row_solver.hpp"
@@ -18,16 +19,6 @@
 
 namespace concerto {
 namespace {
-
-/// kNoRank: of all owners.
-std::vector<EpochBlock> blocks_of_owner(const ShardPlan& plan, Side side, Rank owner, std::uint32_t epoch) {
-  const std::vector<Rank>& owners = plan.of(side).owners;
-  std::vector<EpochBlock> blocks;
-  for (std::uint32_t b = 0; b < owners.size(); ++b) {
-    if (owner == kNoRank || owners[b] == owner) blocks.push_back({side, b, epoch});
-  }
-  return blocks;
-}
 
 /// The blocks of the home side of the rank that is `distance` places before this one.
 std::vector<EpochBlock> blocks_before(const TrainingRun& run, Rank distance, std::uint32_t epoch) {
@@ -42,9 +33,8 @@ class ShardedTrainer::Impl {
   Impl(Backend& backend, const Dataset& data, const SharedHeldOut& test, const SharedHeldOut& validation,
        const TrainOptions& options, const std::optional<WarmStart>& warm_start, const ShardedOptions& sharding);
 
-  void adopt(FactorTable users, FactorTable items, bool are_users_apart);
-  /// Those that are missing, of zeros.
-  void make_tables();
+  std::vector<Piece> make_tally(std::uint32_t epoch, const StepOrder& order, std::span<const Rank> successors);
+  [[nodiscard]] bool is_tally(const StepId& step) const { return way_->rounds()[step.round].kind == RoundKind::kTally; }
   void release_entries();
   void prepare_result();
   Exchange result();
@@ -70,7 +60,10 @@ class ShardedTrainer::Impl {
   std::unique_ptr<ShardedWay> way_;
   std::optional<Training> training_;
   double compute_seconds_ = 0.0;
-  MoveFacts last_moves_;  ///< for a share that has no way
+  MoveFacts last_moves_;        ///< for a share that has no way
+  bool is_at_barrier_ = false;  ///< Whether all workers measure the epoch that is decided next.
+  Exchange tallied_sums_;       ///< Empty unless this worker's last tally had its part of the loss.
+  bool has_tallied_loss_ = false;
 
  private:
   void take_entries(const ShardPlan& plan, Rank place);
@@ -99,20 +92,9 @@ ShardedTrainer::Impl::Impl(Backend& backend, const Dataset& data, const SharedHe
   way_ = make_way();
   data.drop_pages();
   release_freed_memory();
-  if (!sharding.only_concludes)
-    run_.create_tables(warm_start, {RowStore::HostCopyMode::kShared, RowStore::HostCopyMode::kShared});
+  run_.create_tables(warm_start, {RowStore::HostCopyMode::kShared, RowStore::HostCopyMode::kShared});
   data.drop_pages();
   training_.emplace(run_, *way_);
-}
-
-void ShardedTrainer::Impl::make_tables() {
-  for (const Side side : {Side::kUsers, Side::kItems}) {
-    TrainedTable& mine = run_.table(side);
-    if (mine.store.exists()) continue;
-    run_.create_store(side, RowStore::HostCopyMode::kShared);
-    mine.store.assign(run_.blank_table(side));
-    mine.stamp(mine.all_rows(), kNoClock);
-  }
 }
 
 void ShardedTrainer::Impl::release_entries() {
@@ -157,9 +139,10 @@ void ShardedTrainer::Impl::end_way() {
 void ShardedTrainer::Impl::take_share(const ShardedOptions& sharding) {
   ShardPlan plan = shard_plan(run_.data, run_.options, sharding);
   const bool is_same = sharding.rank == run_.sharding.rank && sharding.ranks == run_.sharding.ranks &&
-                       plan.users.owners == run_.plan.users.owners && plan.items.owners == run_.plan.items.owners;
+                       sharding.is_relaxed == run_.sharding.is_relaxed && plan.users.owners == run_.plan.users.owners &&
+                       plan.items.owners == run_.plan.items.owners;
   if (!is_same || run_.items.ratings == nullptr) {
-    if (!sharding.only_concludes) end_way();  // a device need not have room for both shares
+    end_way();  // a device need not have room for both shares
     if (!run_.has_mirrors()) take_entries(plan, sharding.rank);
   }
   run_.plan = std::move(plan);
@@ -262,6 +245,7 @@ ReplicaExchange ShardedTrainer::Impl::save_epoch(std::uint32_t epoch, std::span<
   Holdings& holdings = *run_.holdings;
   const std::uint32_t best = training_->kept_epoch();
   const std::uint32_t oldest = epoch - std::min(epoch, run_.is_in_place() ? kEpochsPerReplica : 1);
+  if (run_.sharding.is_relaxed) holdings.relabel_newest(oldest);  // An absent worker sends no new replicas.
   holdings.recycle([&](const EpochBlock& block) { return block.epoch < oldest && block.epoch != best; });
   if (run_.device == nullptr) {  // A GPU has them in its table, and then in EpochStartCopy.
     const Side other = other_side(run_.sharding.home);
@@ -276,21 +260,21 @@ ReplicaExchange ShardedTrainer::Impl::save_epoch(std::uint32_t epoch, std::span<
 }
 
 std::unique_ptr<ShardedWay> ShardedTrainer::Impl::make_way() {
-  // A trainer that only concludes takes the way that holds nothing, and can settle users.
-  const bool rotates = !run_.options.traits().solves_rows && !run_.sharding.only_concludes;
-  return rotates ? make_rotating_way(run_, link_) : make_mirroring_way(run_, link_);
+  return run_.options.traits().solves_rows ? make_mirroring_way(run_, link_) : make_rotating_way(run_, link_);
 }
 
-void ShardedTrainer::Impl::adopt(FactorTable users, FactorTable items, bool are_users_apart) {
-  if (way_ == nullptr) way_ = make_way();
-  training_->set_strategy(*way_);
-  run_.is_home_apart = are_users_apart;
-  make_tables();
-  run_.users.store.assign(std::move(users));
-  run_.items.store.assign(std::move(items));
-  run_.items.is_finite = all_finite(run_.items.store.factors(), run_.items.all_rows());
-  run_.users.store.upload();
-  run_.items.store.upload();
+/// A worker that votes for a barrier measures and saves the epoch there.
+std::vector<Piece> ShardedTrainer::Impl::make_tally(std::uint32_t epoch, const StepOrder& order,
+                                                    std::span<const Rank> successors) {
+  training_->end_steps();
+  tallied_sums_ = {};
+  if (order.skips) return {};
+  if (order.votes) return make_tallies(run_.sharding, {}, {}, {});
+  const bool is_saved = run_.is_home_apart && run_.sharding.is_elastic;
+  const BlockParcel replicas = is_saved ? save_epoch(epoch, {}).own : BlockParcel();
+  training_->measure_loss(epoch);
+  tallied_sums_ = training_->sums();
+  return make_tallies(run_.sharding, tallied_sums_, replicas, successors);
 }
 
 void ShardedTrainer::Impl::prepare_result() {
@@ -329,7 +313,7 @@ void ShardedTrainer::Impl::measure_result() {
 
 /// A worker that joins has drawn rows of its own, which would only take the room of those that it is about to get.
 void ShardedTrainer::Impl::suspend() {
-  make_tables();
+  is_at_barrier_ = false;
   gathered_users_ = std::vector<float>();
   for (const Side side : {Side::kUsers, Side::kItems}) {
     if (training_->has_data_stats() || (side != run_.sharding.home && !run_.has_mirrors())) continue;
@@ -366,27 +350,10 @@ RankShare ShardedTrainer::share() const {
 const Objective& ShardedTrainer::objective() const noexcept {
   return impl_->run_.objective;
 }
-void ShardedTrainer::adopt(FactorTable users, FactorTable items, bool are_users_apart) {
-  impl_->adopt(std::move(users), std::move(items), are_users_apart);
-}
-void ShardedTrainer::adopt_measured(AdoptedCourse course) {
-  impl_->training_->adopt_async_history(std::move(course));
-}
 void ShardedTrainer::release_entries() {
   impl_->release_entries();
 }
-void ShardedTrainer::adopt_course(std::vector<EpochRecord> epochs, std::span<const float> user_rates,
-                                  std::span<const float> item_rates) {
-  TrainingRun& run = impl_->run_;
-  for (const auto& [store, rates] :
-       {std::pair(&run.users.store, user_rates), std::pair(&run.items.store, item_rates)}) {
-    std::ranges::copy(rates, store->rates().begin());
-    if (!rates.empty()) store->upload();
-  }
-  impl_->training_->adopt_records(std::move(epochs));
-}
 std::uint32_t ShardedTrainer::tie(Continuity continuity) {
-  impl_->make_tables();
   impl_->training_->set_checkpointing(std::move(continuity));
   return impl_->training_->next_epoch();
 }
@@ -405,8 +372,14 @@ Exchange ShardedTrainer::facts() {
 void ShardedTrainer::take_facts() {
   impl_->training_->apply_data_stats();
 }
-std::vector<SweepRound> ShardedTrainer::begin_sweep(std::uint32_t epoch, Side side) {
-  impl_->timed([&] { impl_->training_->begin_sweep(epoch, side); });
+std::vector<SweepRound> ShardedTrainer::begin_sweep(std::uint32_t epoch, Side side,
+                                                    std::optional<Iteration> iteration) {
+  impl_->has_tallied_loss_ = false;
+  impl_->timed([&] {
+    if (!iteration) return impl_->training_->begin_sweep(epoch, side);
+    impl_->way_->set_iteration(iteration->number);
+    impl_->training_->begin_relaxed_sweep(epoch, side, iteration->is_new, iteration->is_last);
+  });
   return impl_->way_->rounds();
 }
 void ShardedTrainer::sweep_now(std::uint32_t epoch, Side side) {
@@ -419,6 +392,43 @@ void ShardedTrainer::run_step(const StepId& step) {
 void ShardedTrainer::install(const StepId& step) {
   impl_->timed([&] { impl_->way_->install(step); });
 }
+std::vector<Piece> ShardedTrainer::make_pieces(const StepId& step, const StepOrder& order,
+                                               std::span<const Rank> successors) {
+  impl_->run_.advance(1);
+  return impl_->timed([&] {
+    return impl_->is_tally(step) ? impl_->make_tally(step.epoch, order, successors)
+                                 : impl_->way_->make_pieces(step, order);
+  });
+}
+double ShardedTrainer::take_pieces(const StepId& step, std::span<const Piece> pieces) {
+  impl_->run_.advance(1);
+  impl_->timed([&] {
+    impl_->way_->take_pieces(step, pieces);
+    impl_->has_tallied_loss_ =
+        take_tallies(impl_->run_, pieces, impl_->is_tally(step) ? impl_->tallied_sums_ : Exchange()) &&
+        !impl_->tallied_sums_.blocks.empty();
+  });
+  return impl_->way_->take_drift();
+}
+bool ShardedTrainer::is_tally(const StepId& step) const {
+  return impl_->is_tally(step);
+}
+bool ShardedTrainer::is_relaxed() const noexcept {
+  return impl_->run_.sharding.is_relaxed;
+}
+bool ShardedTrainer::is_measured_together(std::uint32_t epoch) const {
+  return impl_->training_->is_measured_together(epoch);
+}
+bool ShardedTrainer::is_closing() const noexcept {
+  return impl_->training_->is_closing();
+}
+bool ShardedTrainer::sweeps_together() const {
+  TrainingRun& run = impl_->run_;
+  return run.has_mirrors() && (run.priors(Side::kUsers).is_used() || run.priors(Side::kItems).is_used());
+}
+void ShardedTrainer::set_last_epoch(std::uint32_t epoch, bool is_last) {
+  impl_->training_->set_last_epoch(epoch, is_last);
+}
 void ShardedTrainer::end_steps() {
   impl_->timed([&] { impl_->training_->end_steps(); });
 }
@@ -426,6 +436,7 @@ void ShardedTrainer::confirm_steps() noexcept {
   impl_->training_->confirm_steps();
 }
 void ShardedTrainer::measure(std::uint32_t epoch, bool stop, bool adjourn) {
+  impl_->is_at_barrier_ = true;
   impl_->timed([&] { impl_->training_->measure(epoch, stop, adjourn); });
 }
 bool ShardedTrainer::decide(std::uint32_t epoch) {
@@ -433,7 +444,11 @@ bool ShardedTrainer::decide(std::uint32_t epoch) {
     holdings().drop([](const EpochBlock&) { return true; });
     release_freed_memory();
   }
-  return impl_->timed([&] { return impl_->training_->conclude_epoch(epoch); });
+  if (std::exchange(impl_->is_at_barrier_, false))
+    return impl_->timed([&] { return impl_->training_->conclude_epoch(epoch); });
+  impl_->timed(
+      [&] { impl_->training_->conclude_tallied_epoch(epoch, std::exchange(impl_->has_tallied_loss_, false)); });
+  return true;
 }
 void ShardedTrainer::prepare_result() {
   impl_->timed([&] { impl_->prepare_result(); });
@@ -450,7 +465,7 @@ std::vector<TableRows> ShardedTrainer::own_rows() const {
   return own;
 }
 std::vector<TableRows> ShardedTrainer::changed_rows(const StepId& step) const {
-  return impl_->way_->changed_rows(step);
+  return impl_->is_tally(step) ? changed_rows_of_epoch() : impl_->way_->changed_rows(step);
 }
 std::vector<TableRows> ShardedTrainer::changed_rows_of_epoch() const {
   return impl_->way_->changed_rows_of_epoch();
@@ -524,18 +539,6 @@ void ShardedTrainer::restore(const ShardedOptions& sharding, const RecoveryPlan&
 void ShardedTrainer::take_share(const ShardedOptions& sharding) {
   impl_->take_share(sharding);
 }
-void ShardedTrainer::limit_adopted_users(std::span<const RowRange> held) {
-  TrainedTable& users = impl_->run_.users;
-  users.stamp(users.all_rows(), kNoClock);
-  for (const RowRange rows : held) users.stamp(rows, standing().epoch);
-  users.kept_clocks = users.clocks;
-}
-void ShardedTrainer::keep_adopted(std::uint32_t epoch) {
-  impl_->training_->keep_unmeasured(epoch);
-}
-void ShardedTrainer::close_adopted() {
-  impl_->training_->mark_last_epoch();
-}
 std::uint32_t ShardedTrainer::kept_epoch() const noexcept {
   return impl_->training_->kept_epoch();
 }
@@ -553,12 +556,7 @@ std::uint64_t ShardedTrainer::progress() const noexcept {
   return impl_->run_.progress.load(std::memory_order_relaxed);
 }
 MoveFacts ShardedTrainer::moves() const {
-  const TrainingRun& run = impl_->run_;
-  MoveFacts facts = impl_->way_ != nullptr ? impl_->way_->facts() : impl_->last_moves_;
-  if (run.sharding.only_concludes && !run.options.traits().solves_rows) {
-    facts.load = load_of({&run.plan.users}, run.sharding.ranks);
-  }
-  return facts;
+  return impl_->way_ != nullptr ? impl_->way_->facts() : impl_->last_moves_;
 }
 
 }  // namespace concerto

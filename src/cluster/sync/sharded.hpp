@@ -28,7 +28,6 @@
 #include "cluster/sync/transfer.hpp"
 #include "compute/backend.hpp"
 #include "data/dataset.hpp"
-#include "train/adopted_course.hpp"
 #include "train/salvage.hpp"
 #include "train/shards.hpp"
 #include "train/state.hpp"
@@ -133,9 +132,22 @@ class ShardedTrainer {
 
   // The node's compute effects, one at a time.
   /// Returns the rounds of the sweep.
-  std::vector<SweepRound> begin_sweep(std::uint32_t epoch, Side side);
+  std::vector<SweepRound> begin_sweep(std::uint32_t epoch, Side side, std::optional<Iteration> iteration = {});
   void run_step(const StepId& step);
   void install(const StepId& step);
+  /// At a relaxed level, these two replace `run_step` and `install`. `successors` are as in `save_epoch`. The second
+  /// returns `ShardedWay::take_drift`.
+  [[nodiscard]] std::vector<Piece> make_pieces(const StepId& step, const StepOrder& order,
+                                               std::span<const Rank> successors);
+  double take_pieces(const StepId& step, std::span<const Piece> pieces);
+  [[nodiscard]] bool is_tally(const StepId& step) const;
+  [[nodiscard]] bool is_relaxed() const noexcept;
+  /// Returns whether every sweep needs all workers, because they fit a map of side features together.
+  [[nodiscard]] bool sweeps_together() const;
+  /// See `Training`.
+  [[nodiscard]] bool is_measured_together(std::uint32_t epoch) const;
+  [[nodiscard]] bool is_closing() const noexcept;
+  void set_last_epoch(std::uint32_t epoch, bool is_last);
   /// With buffers in GPU memory, these two come before measure(), with a barrier of all workers between them.
   void end_steps();
   void confirm_steps() noexcept;
@@ -143,20 +155,13 @@ class ShardedTrainer {
   /// `adjourn`: it knows of a change of members; then all do.
   void measure(std::uint32_t epoch, bool stop, bool adjourn = false);
   /// Does training go on after this epoch? Error on divergence, and where copies differ: naming table, rows and ranks.
+  /// At a relaxed level, it may also follow a tally instead of measure().
   [[nodiscard]] bool decide(std::uint32_t epoch);
   /// After decide(): has any rank asked for that?
   [[nodiscard]] bool is_adjourned() const;
   /// The objective, with the mean once facts have been taken up.
   [[nodiscard]] const Objective& objective() const noexcept;
-  /// Training was done elsewhere (asynchronous.hpp): these are the factors after `epoch`; of users at least own rows,
-  /// and all where they are the same on all ranks. measure() and decide() follow, as after an epoch.
-  void adopt(FactorTable users, FactorTable items, bool are_users_apart);
-  /// After adopt(), what else belongs to the state: records of the epochs before, and with sgd the rates of all rows.
-  void adopt_course(std::vector<EpochRecord> epochs, std::span<const float> user_rates,
-                    std::span<const float> item_rates);
-  /// After keep_adopted(), where those epochs were measured; alike on all ranks unless salvage() follows.
-  void adopt_measured(AdoptedCourse course);
-  /// Of a trainer that only_concludes, while training goes on elsewhere; take_share() reads them again.
+  /// take_share() reads them again.
   void release_entries();
   /// What is kept becomes the result, exchanged where not all have it and measured where it has not been.
   void prepare_result();
@@ -209,16 +214,10 @@ class ShardedTrainer {
   /// Goes on as `plan` says, whose needs for `place` are held, with the share of `sharding`. Error{kCorrupt} where its
   /// entries are damaged; then it stays suspended.
   void restore(const ShardedOptions& sharding, const RecoveryPlan& plan, Rank place, std::string_view progress);
-  /// For plan() alone, as after finish(), or before adopt().
+  /// For plan() alone, as after finish().
   void take_share(const ShardedOptions& sharding);
-  /// After keep_adopted(): of the users only these blocks are what training has made.
-  void limit_adopted_users(std::span<const RowRange> held);
 
   // Where a run of several ranks cannot go on, at any point before finish().
-  /// What adopt() was given is what there is: every block has been in `epoch` sweeps at least.
-  void keep_adopted(std::uint32_t epoch);
-  /// After keep_adopted(), declares that all blocks have completed that epoch as the last, so nothing is solved again.
-  void close_adopted();
   /// The last epoch that was decided here, with early stopping the best; 0: none.
   [[nodiscard]] std::uint32_t kept_epoch() const noexcept;
   /// Makes the result of that epoch without the other ranks. Where users are apart, or a stop would have solved them

@@ -1,4 +1,4 @@
-// Derives the blocks, rounds and schedule of synchronous training from its options (see sharded.hpp).
+// Derives the blocks, rounds and schedule of a job from its options (see sharded.hpp).
 #include <algorithm>
 #include <numeric>
 
@@ -15,10 +15,9 @@ ShardPlan shard_plan(const Dataset& data, const TrainOptions& options, const Sha
     Lineup& all = lineups.emplace_back(sharding.ranks);
     std::iota(all.begin(), all.end(), Rank{0});
   }
-  // SGD users are placed as in asynchronous training, because this plan may have to finish an asynchronous run.
   const auto place = [&](Side side) {
     Placement how{data.lengths(side), make_row_solver(options)->work_model(),
-                  sharding.is_partitioned && options.traits().solves_rows};
+                  sharding.is_leased || (sharding.is_partitioned && options.traits().solves_rows)};
     // The work for a wide row's interactions falls to the owners of the other side, and narrow rows differ little.
     if (side != sharding.home && sharding.has_wide_rows()) how.work.per_entry = 0.0;
     return how;

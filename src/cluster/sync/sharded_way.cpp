@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/checksum.hpp"
+#include "cluster/sync/row_codec.hpp"
 #include "data/partition.hpp"
 #include "train/epoch_measures.hpp"
 
@@ -55,6 +56,32 @@ void ShardedWay::run_rounds_now(std::uint32_t epoch, Side side) {
     if (rounds_[step.round].exchanges && run_.sharding.ranks > 1) link_.exchange(transfer(step));
     install(step);
   }
+}
+
+std::vector<Piece> ShardedWay::compute_pieces(const StepId& step) {
+  const RoundShape shape = shape_of(step.round);
+  std::span<float> outgoing = scratch_.resize(std::ranges::max(shape.to, {}, &RowRange::end).end * shape.width);
+  compute(step, outgoing);
+  std::vector<float> downloaded;
+  if (run_.device != nullptr) outgoing = downloaded = copy_to_host(run_.backend, outgoing);
+  std::vector<Piece> pieces;
+  for (Rank peer = 0; peer < shape.to.size(); ++peer) {
+    const RowRange part = shape.to[peer];
+    pieces.push_back(peer > 0 && part == shape.to[peer - 1]
+                         ? pieces.back()
+                         : Piece{make_payload(outgoing.subspan(part.begin * shape.width, part.size() * shape.width))});
+  }
+  return pieces;
+}
+
+void ShardedWay::install_and_measure(const Piece& piece, const std::function<std::vector<float>()>& read,
+                                     const std::function<void()>& install) {
+  if (piece.is_current || piece.bytes() == 0) return install();
+  const std::vector<float> before = read();
+  install();
+  const std::size_t floats = packed_floats(run_.shape(Side::kItems), run_.options.traits().has_row_rates);
+  const auto [distance, norm] = distance_and_norm(before, read(), run_.options.rank, floats);
+  if (norm > 0.0) drift_ = std::max(drift_, distance / norm);
 }
 
 std::span<const float> ShardedWay::move_now(const RowRoute& route, const RowStore& source) {

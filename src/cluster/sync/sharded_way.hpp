@@ -8,6 +8,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <utility>
 #include <vector>
 
 #include "cluster/sync/routes.hpp"
@@ -34,6 +35,15 @@ class ShardedWay : public TrainingStrategy {
   void install(const StepId& step);
   /// Takes all rounds of the sweep that has been begun one after another, and waits for each exchange.
   void run_rounds_now(std::uint32_t epoch, Side side);
+
+  // At the relaxed levels, these two replace `run_step` and `install`. The way does not handle a tally.
+  /// Returns a piece for each worker, or none.
+  [[nodiscard]] virtual std::vector<Piece> make_pieces(const StepId& step, const StepOrder& order) = 0;
+  virtual void take_pieces(const StepId& step, std::span<const Piece> pieces) = 0;
+  /// Sets `Iteration::number` for the next sweep.
+  void set_iteration(std::uint32_t number) noexcept { iteration_ = number; }
+  /// Returns the largest change that a late piece has made since the last call, relative to the norm of its rows.
+  [[nodiscard]] double take_drift() noexcept { return std::exchange(drift_, 0.0); }
 
   void end_epoch() override {}  // Each step has noted its rows.
   void measure_metrics(Scorer scorer, MeasuredPart& part, RowIndex one_in, MetricSums& sums) final;
@@ -68,7 +78,15 @@ class ShardedWay : public TrainingStrategy {
   void sum_now(std::span<float> values);
   [[nodiscard]] const data::Team& team() const noexcept { return link_.team; }
 
+  /// Does the step of a round, and returns what it has packed as a piece for each worker.
+  [[nodiscard]] std::vector<Piece> compute_pieces(const StepId& step);
+  /// Calls `install`, which changes the rows that `read` returns. If the piece is late, notes how far they have moved.
+  void install_and_measure(const Piece& piece, const std::function<std::vector<float>()>& read,
+                           const std::function<void()>& install);
+
   std::vector<SweepRound> rounds_;
+  std::uint32_t iteration_ = 0;
+  BackendFloats scratch_{run_.backend, "exchange buffers"};
 
  private:
   [[nodiscard]] RowStore fetch_items(RowRange rows);
@@ -80,6 +98,7 @@ class ShardedWay : public TrainingStrategy {
   const WorkerLink& link_;
   std::vector<Transfer> transfers_;
   std::array<std::optional<StepId>, kRoundsInFlight> awaited_;  ///< By buffer, its round until that is installed.
+  double drift_ = 0.0;
   CompressedMatrix seen_;  ///< The interactions of the own users, if rankings need them and the run has them otherwise.
 };
 

@@ -1,4 +1,4 @@
-// Runs synchronous training across membership changes (see strong_training.hpp).
+// Runs training across membership changes (see strong_training.hpp).
 #include "cluster/sync/strong_training.hpp"
 
 #include <algorithm>
@@ -15,6 +15,7 @@
 #include "cluster/membership/assembly.hpp"
 #include "cluster/membership/group.hpp"
 #include "cluster/placement/range_balancer.hpp"
+#include "train/solvers/row_solver.hpp"
 #include "train/training.hpp"
 
 namespace concerto {
@@ -43,7 +44,6 @@ bool has_leaving_member(const Roster& roster) {
 /// Returns whether every member is known to hold the blocks of its position already, so that no recovery is needed.
 bool has_starting_placement(std::span<const Roster> history) {
   const Roster& roster = history.back();
-  if (roster.stage == RunStage::kConcluding) return roster.formed == history.front().formed;
   return !has_leaving_member(roster) && std::ranges::any_of(history, [&](const Roster& earlier) {
     return earlier.stage == RunStage::kStarting && earlier.formed == roster.formed;
   });
@@ -94,12 +94,13 @@ ShardedOptions StrongTraining::sharding_of(std::span<const Roster> history) cons
     // No worker holds any state yet, so the workers that begin training divide the blocks as if they had been the only
     // members from the start.
     if (roster.is_first_start()) std::ranges::fill(sharding.lineups, block_owning_ranks(roster));
-    const bool has_order = roster.change == RosterChange::kLeased && !sharding.only_concludes;
+    const bool has_order = roster.change == RosterChange::kLeased;
     sharding.leases.push_back(has_order ? parse_range_order(roster.order).blocks : RangeLeases());
   }
   const Lineup& lineup = sharding.lineups.back();
   const auto own = std::ranges::find(lineup, setup_.sharding.rank);
   sharding.ranks = static_cast<Rank>(lineup.size());
+  sharding.is_relaxed = sharding.ranks > 1 && level_after(setup_.levels, history).setting.is_relaxed();
   // A leaving worker runs no step, so any position will do.
   sharding.rank = own != lineup.end() ? static_cast<Rank>(own - lineup.begin()) : 0;
   return sharding;
@@ -144,17 +145,6 @@ void StrongTraining::set_initial_state(std::optional<TrainingState> from) {
   has_state_ = true;
 }
 
-void StrongTraining::adopt_blocks(AdoptedBlocks blocks) {
-  trainer().adopt(std::move(blocks.users), std::move(blocks.items), blocks.held_users.has_value());
-  trainer_->adopt_course(std::move(blocks.records), blocks.user_rates, blocks.item_rates);
-  trainer_->keep_adopted(blocks.epochs);
-  if (blocks.is_closed) trainer_->close_adopted();
-  if (blocks.held_users) trainer_->limit_adopted_users(*blocks.held_users);
-  was_stopped_ = blocks.was_stopped;
-  reported_epoch_ = blocks.epochs;
-  has_state_ = blocks.epochs > 0;
-}
-
 void StrongTraining::train(Group& group, GroupConnector& assembly, const Roster& roster, const StrongHooks& hooks) {
   const Rank rank = setup_.sharding.rank;
   const std::vector<Roster> history = history_up_to(group, roster);
@@ -180,24 +170,16 @@ void StrongTraining::train(Group& group, GroupConnector& assembly, const Roster&
   }
   if (const auto end = group.end()) throw make_run_error(end->why, rank);
   if (ending == Ending::kHandedOver && !std::ranges::binary_search(block_owning_ranks(roster), rank)) group.depart();
-  if (ending == Ending::kGathered) {
-    group.advance(roster, RunStage::kStarting);
-    return;
-  }
   if (ending == Ending::kPaused && hooks.on_paused) hooks.on_paused();
   // Every worker proposes the block moves, so that the proposal survives the loss of any one worker.
   if (const auto order = std::exchange(order_, std::nullopt))
-    group.propose_order(roster.epoch, RosterChange::kLeased, order_reason_, *order, true);
+    group.propose_order(roster.epoch, RosterChange::kLeased, order_reason_, *order);
   if (assembly.has_failed()) assembly.await_verdict();
   group.await_next(roster);
 }
 
 StrongTraining::Ending StrongTraining::train(const ConnectedRoster& formation, const StrongHooks& hooks) {
-  // After load balancing, the user factors of SGD are on the workers to which they were moved, not on the owners in the
-  // plan.
-  const bool have_users_moved = !setup_.options.traits().solves_rows &&
-                                std::ranges::count(formation.history, RosterChange::kLeased, &Roster::change) > 0;
-  if (have_users_moved || !has_starting_placement(formation.history)) {
+  if (!has_starting_placement(formation.history)) {
     const RecoveryFacts facts = recover(formation, hooks);
     if (has_leaving_member(formation.history.back())) return Ending::kHandedOver;
     if (hooks.on_resumed) hooks.on_resumed(formation.communicator, facts);
@@ -205,46 +187,7 @@ StrongTraining::Ending StrongTraining::train(const ConnectedRoster& formation, c
   } else if (saves_epochs(formation)) {
     trainer_->save_start(replica_distances(formation));
   }
-  const Standing standing = trainer().standing();
-  if (standing.phase == Standing::Phase::kUnmeasured && hooks.agree_on_course) {
-    trainer_->adopt_measured(hooks.agree_on_course(formation.communicator, standing.epoch));
-  }
-  if (!hooks.take_state || standing.phase != Standing::Phase::kTraining) return run_epochs(formation, hooks);
-  if (standing.epoch > 0) gather_state(formation, hooks);
-  return Ending::kGathered;
-}
-
-/// Gives every worker the whole training state. The trainer keeps its blocks, so an ordinary recovery can follow if a
-/// worker is lost meanwhile.
-void StrongTraining::gather_state(const ConnectedRoster& formation, const StrongHooks& hooks) {
-  RankSteps steps(formation.communicator, formation.history.back().formed, Purpose::kDataFacts);
-  TrainingCourse course = Training::parse_progress(trainer_->encode_progress()).course;
-  course.is_unsettled |= setup_.options.accelerate;
-  const ShardPlan plan = trainer_->plan();
-  std::optional<TrainingState> state;
-  steps.work_together([&] {
-    trainer_->suspend();
-    state.emplace(course, setup_.data, setup_.options);
-    const Holdings& held = trainer_->holdings();
-    for (const Side side : {Side::kUsers, Side::kItems}) {
-      TableState& table = state->of(side);
-      const std::vector<Rank>& owners = trainer_->plan().of(side).owners;
-      for (std::uint32_t b = 0; b < owners.size(); ++b) {
-        if (owners[b] != steps.rank()) continue;
-        // After a failure within an epoch, only the next version of a block may be left.
-        held.load({side, b, course.epoch + (held.has({side, b, course.epoch}) ? 0 : 1)}, table.factors, {});
-        if (course.best_epoch != course.epoch) held.load({side, b, course.best_epoch}, table.best, {});
-      }
-    }
-  });
-  for (const StateArray& array : state->arrays()) {
-    const TableShards& shards = plan.of(array.side);
-    for (std::size_t b = 0; b < shards.blocks.size(); ++b) {
-      const std::span rows(array.data + shards.blocks[b].begin * array.stride, shards.blocks[b].size() * array.stride);
-      if (!rows.empty()) steps.broadcast(shards.owners[b], std::as_writable_bytes(rows));
-    }
-  }
-  steps.work_together([&] { hooks.take_state(*std::move(state)); });
+  return run_epochs(formation, hooks);
 }
 
 bool StrongTraining::saves_epochs(const ConnectedRoster& formation) const {
@@ -320,15 +263,27 @@ StrongTraining::Ending StrongTraining::run_epochs(const ConnectedRoster& formati
   run.snapshots = hooks.snapshots;
   run.group = formation.group;
   run.progress = total_.progress;
-  if (standing.phase == Standing::Phase::kUnmeasured) run.trained = TrainedElsewhere{standing.epoch, was_stopped_};
-  if (saves_epochs(formation)) run.successors = replica_distances(formation);
-  if (roster.stage == RunStage::kTraining) {
-    run.on_epoch = hooks.on_epoch;
-    run.watch = hooks.watch;
-    if (hooks.lease_clock && run.node.ranks > 1) run.rebalances = make_balancer(roster, hooks);
+  if (trainer_->is_relaxed()) {
+    DeadlineOptions& deadlines = run.node.deadlines.emplace(setup_.deadlines);
+    std::ranges::transform(level_after(setup_.levels, formation.history).setting.levels, deadlines.most_misses.begin(),
+                           &TableLevel::most_misses);
+    deadlines.full_epochs = make_row_solver(setup_.options)->full_sweep_epochs();
+    deadlines.waits_for_all = trainer_->sweeps_together();
+    run.relaxed = setup_.relaxed;
+    run.relaxed.number = roster.epoch;
   }
+  if (saves_epochs(formation)) run.successors = replica_distances(formation);
+  run.on_epoch = hooks.on_epoch;
+  run.watch = hooks.watch;
+  if (hooks.lease_clock && run.node.ranks > 1) run.rebalances = make_balancer(roster, hooks);
+  Period& period = periods_[roster.epoch] = {std::chrono::steady_clock::now()};
   const RankOutcome outcome = drive_rank(*trainer_, formation.communicator, run);
-  if (!outcome.epochs.empty()) reported_epoch_ = outcome.epochs.back().epoch;
+  period.seconds = outcome.seconds;
+  if (!outcome.epochs.empty()) {
+    reported_epoch_ = outcome.epochs.back().epoch;
+    period.speed = {outcome.seconds / static_cast<double>(outcome.epochs.size()),
+                    std::max(0.0, 1.0 - outcome.compute_seconds / outcome.seconds)};
+  }
   total_.bytes_sent.insert(total_.bytes_sent.end(), outcome.bytes_sent.begin(), outcome.bytes_sent.end());
   total_.bytes_sent_at_end = outcome.bytes_sent_at_end;
   total_.seconds += outcome.seconds;
@@ -361,7 +316,7 @@ void StrongTraining::update_plan(const Group& group, const Roster& roster) {
   const ShardedOptions sharding = sharding_of(history_up_to(group, roster));
   if (trainer_ == nullptr) {
     load(sharding);
-  } else if (roster.formed > 1 || sharding.only_concludes || !trainer_->has_entries()) {
+  } else if (roster.formed > 1 || !trainer_->has_entries()) {
     trainer_->take_share(sharding);
   }
 }
@@ -379,6 +334,24 @@ void StrongTraining::fill_facts(ReplicationFacts& facts) const {
 
 std::vector<std::uint32_t> StrongTraining::blocks_moved(std::span<const Roster> history) const {
   return shard_plan(setup_.data, setup_.options, sharding_of(history)).moved;
+}
+
+std::vector<LevelChangeFacts> StrongTraining::level_changes(std::span<const Roster> history) const {
+  std::vector<LevelChangeFacts> changes;
+  LevelState state{setup_.levels};
+  for (const Roster& roster : history) {
+    const DialSetting from = state.setting;
+    std::optional<DialChange> change = state.apply_roster(roster);
+    if (!change) continue;
+    LevelChangeFacts& facts = changes.emplace_back(from, *std::move(change));
+    const auto after = periods_.lower_bound(roster.epoch);
+    if (after == periods_.begin() || after == periods_.end()) continue;
+    const Period& before = std::prev(after)->second;
+    facts.cost_seconds = std::chrono::duration<double>(after->second.began - before.began).count() - before.seconds;
+    facts.before = before.speed;
+    facts.after = after->second.speed;
+  }
+  return changes;
 }
 
 LeaseFacts StrongTraining::lease_facts(std::span<const Roster> history) const {

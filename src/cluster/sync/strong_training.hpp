@@ -1,10 +1,12 @@
-// Runs a worker's synchronous training across membership changes, and computes the final result at every consistency
-// level. `StrongTraining` owns the trainer, and with it everything that this worker holds of the model. See
+// Runs a worker's training at every consistency level and across membership changes, and computes the final
+// result. `StrongTraining` owns the trainer, and with it everything that this worker holds of the model. See
 // reconciliation.hpp for what the members do after a change.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -12,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "cluster/control/level_state.hpp"
 #include "cluster/membership/roster.hpp"
 #include "cluster/metrics/replication_facts.hpp"
 #include "cluster/recovery/reconciliation.hpp"
@@ -38,6 +41,9 @@ struct StrongSetup {
   ShardedOptions sharding;
   /// The copies of each user block with SGD, including the owner's. 0 means that the members never change.
   std::uint32_t replicas = 0;
+  DialSetting levels = kStrongSetting;  ///< Before any change. `sharding.is_relaxed` must agree with them.
+  DeadlineOptions deadlines{};          ///< The levels and the solver set the fields that follow from them.
+  RelaxedRun relaxed{};
 };
 
 /// Optional callbacks and collaborators of the training. Each may be empty.
@@ -52,9 +58,6 @@ struct StrongHooks {
   /// Returns the newest intact checkpoint that this worker can read. It is called on the coordinator, from another
   /// thread.
   ReadState read_snapshot;
-  /// Returns the training history before `epoch`. It is called on all members, before the factors from asynchronous
-  /// training are evaluated as the result of that epoch.
-  std::function<AdoptedCourse(Communicator&, std::uint32_t epoch)> agree_on_course;
   /// If set, it is called to propose the next stage, instead of `kPublishing` being proposed.
   std::function<void()> on_finished;
   /// Returns the time since training began. If it is set, blocks of users move from slow workers to fast ones.
@@ -64,25 +67,6 @@ struct StrongHooks {
   /// `on_paused` of that worker must propose a membership view under which they connect again.
   std::function<bool()> should_pause;
   std::function<void()> on_paused;
-  /// If set, no further epoch is trained. Unless training is already over, the run returns to `kStarting`. Before that,
-  /// every worker passes the whole state to this function if at least one epoch is complete.
-  std::function<void(TrainingState)> take_state;
-};
-
-/// The state that asynchronous training has left on this worker.
-struct AdoptedBlocks {
-  FactorTable users;
-  FactorTable items;
-  std::span<const float> user_rates;  ///< For SGD, the learning rate state of all rows.
-  std::span<const float> item_rates;
-  /// Set if not every worker has all users. It lists the user blocks whose final version this worker has, as the owner
-  /// or as a replica.
-  std::optional<std::vector<RowRange>> held_users;
-  std::vector<EpochRecord> records;  ///< The records of the epochs before `epochs`.
-  /// The number of completed epochs, which is the same on all workers. 0 means that nothing is worth keeping.
-  std::uint32_t epochs = 0;
-  bool was_stopped = false;  ///< Whether some worker was asked to stop.
-  bool is_closed = false;    ///< See ShardedTrainer::close_adopted.
 };
 
 /// A membership view together with the communicator that connects its members.
@@ -110,13 +94,11 @@ class StrongTraining {
   /// statistics of the data (tagged `Purpose::kRecovery`).
   void start(const Group& group, const Roster& roster, Communicator& communicator);
   void start(std::span<const Roster> history, Communicator& communicator);
-  /// Sets the state that synchronous training begins from, which is `from` or else the initial state. Call this after
+  /// Sets the state that training begins from, which is `from` or else the initial state. Call this after
   /// `start()`.
   void set_initial_state(std::optional<TrainingState> from);
-  /// Takes over the blocks of asynchronous training after it has ended or failed. Requires that `trainer()` exists.
-  void adopt_blocks(AdoptedBlocks blocks);
 
-  /// Runs the stage `kTraining` of a synchronous run, or the stage `kConcluding`. It recovers if needed, trains,
+  /// Runs the stage `kTraining`. It recovers if needed, trains,
   /// computes the result and proposes `kPublishing`. A leaving worker hands over its blocks and departs instead.
   /// Returns when `roster` has a successor.
   ///
@@ -128,7 +110,6 @@ class StrongTraining {
     kFinished,     ///< Every member has the result.
     kPaused,       ///< Training has paused for a newer membership view, without losing work.
     kHandedOver,   ///< The leaving workers have handed over their blocks and may go.
-    kGathered,     ///< Every member has the whole state.
     kInterrupted,  ///< An exchange or a step has failed, or a later membership view has aborted the training.
   };
   /// Does the work of the other `train()` after connecting and before proposing the next view. Throws an `Error` if the
@@ -141,10 +122,12 @@ class StrongTraining {
   /// Updates the trainer's `plan()` and `share()` to those of `roster`, without communicating. Call this after
   /// `finish()`, or on a worker that has no training state.
   void update_plan(const Group& group, const Roster& roster);
-  /// Fills in the schedule, bytes and seconds of synchronous training, totaled over all membership views.
+  /// Fills in the schedule, bytes and seconds of training, totaled over all membership views.
   void fill_facts(ReplicationFacts& facts) const;
   /// Returns, for each view in `history`, how many blocks it moved to other owners.
   [[nodiscard]] std::vector<std::uint32_t> blocks_moved(std::span<const Roster> history) const;
+  /// Returns the changes of the level in `history`, with this worker's speed before and after each.
+  [[nodiscard]] std::vector<LevelChangeFacts> level_changes(std::span<const Roster> history) const;
   [[nodiscard]] LeaseFacts lease_facts(std::span<const Roster> history) const;
   /// Returns the rows that this worker owns under `roster`.
   [[nodiscard]] std::vector<RowRange> own_rows(const Group& group, const Roster& roster, Side side) const;
@@ -164,21 +147,26 @@ class StrongTraining {
   void load(const ShardedOptions& sharding);
   [[nodiscard]] RecoveryFacts recover(const ConnectedRoster& formation, const StrongHooks& hooks);
   [[nodiscard]] Ending run_epochs(const ConnectedRoster& formation, const StrongHooks& hooks);
-  void gather_state(const ConnectedRoster& formation, const StrongHooks& hooks);
   /// Returns the callback that decides whether to move blocks between workers (`RankRun::rebalances`).
   [[nodiscard]] auto make_balancer(const Roster& roster, const StrongHooks& hooks);
 
   StrongSetup setup_;
   Rank least_workers_ = 1;
   std::unique_ptr<ShardedTrainer> trainer_;
-  bool has_state_ = false;    ///< Whether the trainer has a state of this run.
-  bool was_stopped_ = false;  ///< The `was_stopped` of the adopted blocks.
+  bool has_state_ = false;  ///< Whether the trainer has a state of this run.
   /// The last epoch that was passed to `on_epoch`, or that was complete when this worker began.
   std::optional<std::uint32_t> reported_epoch_;
   RecoveryFacts unreported_recovery_;  ///< The totals of the recoveries since `on_resumed` was last called.
   RankOutcome total_;
   MoveFacts moves_;
-  std::optional<std::string> order_;  ///< The encoded block moves for which the workers have paused.
+  /// A stretch of training under one membership view.
+  struct Period {
+    std::chrono::steady_clock::time_point began;
+    double seconds = 0.0;
+    std::optional<SweepSpeed> speed{};
+  };
+  std::map<std::uint32_t, Period> periods_;  ///< By the epoch of the view.
+  std::optional<std::string> order_;         ///< The encoded block moves for which the workers have paused.
   std::string order_reason_;
 };
 

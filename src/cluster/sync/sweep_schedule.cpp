@@ -26,36 +26,46 @@ void add_round(std::vector<SweepRound>& rounds, SweepRound round, std::uint32_t 
 /// Up to kRoundsInFlight tiles take turns, so that one is computed while the sums and results of the others travel.
 std::vector<SweepRound> plan_rounds(const SweepOutline& sweep) {
   std::vector<SweepRound> rounds;
-  if (sweep.has_totals) add_round(rounds, {RoundKind::kTotals});
+  if (sweep.has_totals || sweep.is_relaxed) add_round(rounds, {RoundKind::kTotals});
   if (sweep.has_samples) add_round(rounds, {RoundKind::kSamples});
   const auto opening = planted(NodeBug::kSolveBeforeTotals) ? 0 : static_cast<std::uint32_t>(rounds.size());
   for (std::uint32_t block = 0; block < sweep.row_rounds; ++block)
-    add_round(rounds, {RoundKind::kRows, block, 0, opening, sweep.sends_rows});
+    add_round(rounds, {RoundKind::kRows, block, 0, opening, sweep.sends_rows || sweep.is_relaxed});
   for (std::uint32_t first = 0; first < sweep.tiles; first += kRoundsInFlight) {
     const std::uint32_t turns = std::min(kRoundsInFlight, sweep.tiles - first);
     for (std::uint32_t stage = 0; stage < 2 * sweep.passes; ++stage) {
-      const RoundKind kind = stage % 2 == 0 ? RoundKind::kPartialSums : RoundKind::kResults;
+      RoundKind kind = stage % 2 == 0 ? RoundKind::kPartialSums : RoundKind::kResults;
+      if (sweep.is_relaxed && stage + 1 == 2 * sweep.passes) kind = RoundKind::kWideRows;
       const std::uint32_t distance = stage == 0 || planted(NodeBug::kAssumeFullTurns) ? kRoundsInFlight : turns;
       for (std::uint32_t tile = first; tile < first + turns; ++tile)
         add_round(rounds, {kind, tile, stage / 2, opening}, distance);
     }
   }
+  if (sweep.has_tally) add_round(rounds, {RoundKind::kTally}, 1);
   return rounds;
 }
 
 /// The part that arrives in a round is trained in the same round of the next stratum.
-std::vector<SweepRound> plan_rounds(const Rotation& rotation) {
+std::vector<SweepRound> plan_rounds(const Rotation& rotation, bool is_relaxed) {
   std::vector<SweepRound> rounds;
+  if (is_relaxed) add_round(rounds, {RoundKind::kTotals});
   const std::uint32_t distance =
       planted(NodeBug::kTrainPartEarly) ? kRoundsInFlight : std::min(rotation.parts_per_rank, kRoundsInFlight);
   for (std::uint32_t round = 0; round < rotation.rounds(); ++round)
-    add_round(rounds, {RoundKind::kPart, round % rotation.parts_per_rank, rotation.stratum(round)}, distance);
+    add_round(rounds,
+              {RoundKind::kPart, round % rotation.parts_per_rank, rotation.stratum(round), is_relaxed ? 1U : 0U},
+              distance);
+  if (is_relaxed) add_round(rounds, {RoundKind::kTally}, 1);
   return rounds;
 }
 
 SweepSchedule::SweepSchedule(std::uint32_t epoch, Side side, std::vector<SweepRound> rounds, Rank workers,
-                             EffectList& out)
-    : epoch_(epoch), side_(side), rounds_(std::move(rounds)), has_arrived_(rounds_.size()) {
+                             EffectList& out, bool is_relaxed)
+    : epoch_(epoch),
+      side_(side),
+      rounds_(std::move(rounds)),
+      has_arrived_(rounds_.size()),
+      steps_ahead_(is_relaxed ? 1 : kStepsAhead) {
   for (SweepRound& round : rounds_) round.exchanges = round.exchanges && workers > 1;
   advance(out);
 }
@@ -83,7 +93,7 @@ void SweepSchedule::rows_installed(const StepId& step, EffectList& out) {
 /// The compute thread keeps the order of its effects, so a step may follow an installation that has only been begun.
 void SweepSchedule::advance(EffectList& out) {
   while (installing_ < finished_ && has_arrived_[installing_]) out.push(InstallRows{{epoch_, side_, installing_++}});
-  while (started_ < std::min<std::size_t>(rounds_.size(), finished_ + kStepsAhead) &&
+  while (started_ < std::min<std::size_t>(rounds_.size(), finished_ + steps_ahead_) &&
          rounds_[started_].after <= installing_)
     out.push(RunStep{{epoch_, side_, started_++}});
 }

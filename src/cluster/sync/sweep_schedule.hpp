@@ -17,21 +17,14 @@ namespace concerto {
 /// A round begins only when the round that is so many before it has been installed. This bounds the buffers.
 inline constexpr std::uint32_t kRoundsInFlight = 3;
 
-enum class RoundKind : std::uint8_t {
-  kTotals,       ///< The owners' parts of the fixed side's Gram matrix.
-  kSamples,      ///< The rows from which the solver samples negatives.
-  kRows,         ///< Narrow rows are solved. They go to their mirrors, or the mirrors that they need are fetched.
-  kPartialSums,  ///< Sums for a tile of wide rows go to the owners.
-  kResults,      ///< The owners' results for the tile come back.
-  kPart,         ///< SGD trains a part of the circulating matrix, and passes it on.
-};
-
 struct SweepRound {
   RoundKind kind = RoundKind::kRows;
   std::uint32_t block = 0;  ///< The number of the group of blocks, or of the tile.
   std::uint32_t pass = 0;
   std::uint32_t after = 0;  ///< The step may begin once so many rounds are installed.
   bool exchanges = true;    ///< False if no worker sends anything to another.
+  /// At a relaxed level, this worker's predicted work in the step. A step without any is not skipped.
+  double work = 0.0;
 };
 
 /// What a sweep that solves rows consists of.
@@ -42,18 +35,21 @@ struct SweepOutline {
   bool sends_rows = true;
   std::uint32_t tiles = 0;
   std::uint32_t passes = 1;
+  bool is_relaxed = false;
+  bool has_tally = false;
 };
 
 [[nodiscard]] std::vector<SweepRound> plan_rounds(const SweepOutline& sweep);
-[[nodiscard]] std::vector<SweepRound> plan_rounds(const Rotation& rotation);
+[[nodiscard]] std::vector<SweepRound> plan_rounds(const Rotation& rotation, bool is_relaxed = false);
 
 /// One worker's progress through one sweep. Steps, exchanges and installations each begin in the order of the rounds.
 class SweepSchedule {
  public:
   SweepSchedule() = default;
   /// Appends the first steps to `out`, as every event appends what has become possible. A sole worker exchanges
-  /// nothing.
-  SweepSchedule(std::uint32_t epoch, Side side, std::vector<SweepRound> rounds, Rank workers, EffectList& out);
+  /// nothing. At a relaxed level, a step begins only when the one before has ended, because it may be skipped by then.
+  SweepSchedule(std::uint32_t epoch, Side side, std::vector<SweepRound> rounds, Rank workers, EffectList& out,
+                bool is_relaxed = false);
 
   void step_finished(const StepId& step, EffectList& out);
   void rows_exchanged(const StepId& step, EffectList& out);
@@ -72,6 +68,7 @@ class SweepSchedule {
   Side side_ = Side::kItems;
   std::vector<SweepRound> rounds_;
   std::vector<bool> has_arrived_;
+  std::uint32_t steps_ahead_ = 1;
   // The numbers of rounds that have reached each stage.
   std::uint32_t started_ = 0;
   std::uint32_t finished_ = 0;

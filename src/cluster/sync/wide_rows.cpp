@@ -146,6 +146,66 @@ void WideRows::connect(const data::Team& team, RowStore* copies, const std::func
     std::ranges::transform(slots, slots.begin(), slot_of);
     tile.copies = copies->list(std::move(slots));
   }
+  if (run_.sharding.is_relaxed) exchange_counts(team);
+}
+
+/// Tells the owners how many interactions of each row this worker has, in the order of its sums.
+void WideRows::exchange_counts(const data::Team& team) {
+  RowsByPeer counts(run_.sharding.ranks);
+  for (const Tile& tile : tiles_) {
+    for (Rank owner = 0; owner < counts.size(); ++owner) {
+      for (RowIndex k = tile.rows.begin + tile.slices[owner].begin; k < tile.rows.begin + tile.slices[owner].end; ++k)
+        counts[owner].push_back(static_cast<RowIndex>(entries_.offsets[k + 1] - entries_.offsets[k]));
+    }
+  }
+  const RowsByPeer told = exchange_lists(team, counts);
+  std::vector<std::span<const RowIndex>> unread(told.begin(), told.end());
+  for (Tile& tile : tiles_) {
+    tile.late_sums = LateSums(own_slice(tile).size());
+    for (Rank peer = 0; peer < unread.size(); ++peer) {
+      const RowRange asked = tile.from_owners.shape.to[peer];
+      tile.late_sums.add_worker(tile.places.host_rows().subspan(asked.begin, asked.size()),
+                                unread[peer].first(asked.size()));
+      unread[peer] = unread[peer].subspan(asked.size());
+    }
+  }
+}
+
+double WideRows::work_of_pass(std::uint32_t tile) const {
+  const RowRange rows = tiles_[tile].rows;
+  return run_.solver()->work_model().per_entry / passes_ *
+         static_cast<double>(entries_.offsets[rows.end] - entries_.offsets[rows.begin]);
+}
+
+void WideRows::skip_sums(const SweepRound& round, BackendFloats& scratch) {
+  const RowRange rows = tiles_[round.block].rows;
+  TileSolver& solver = *turns_[round.block % kRoundsInFlight].solver;
+  if (rows.size() > 0) solver.skip_sum(round.pass, rows, scratch.resize(rows.size() * solver.sum_floats(round.pass)));
+}
+
+void WideRows::finish_own_rows(const SweepRound& round, BackendFloats& scratch) {
+  Tile& tile = tiles_[round.block];
+  const Turn& turn = turns_[round.block % kRoundsInFlight];
+  const RowRange slice = tile.slices[run_.sharding.rank];
+  if (slice.size() == 0) return;
+  const std::size_t floats = turn.solver->result_floats(round.pass);
+  const std::span<float> results = scratch.resize(tile.rows.size() * floats);
+  add_in_order(run_.backend, {}, results);
+  add_in_order(run_.backend, turn.results.floats(), results.subspan(slice.begin * floats, slice.size() * floats));
+  RowStore& owners = run_.table(side_).store;
+  std::vector<RowIndex> unsolved = tile.late_sums.unsolved_rows();
+  for (RowIndex& row : unsolved) row = tile.own.host_rows()[row];
+  const RowList kept(run_.backend, std::move(unsolved));
+  const BackendFloats before = owners.read_listed(kept.rows());
+  owners.unpack_listed(turn.solver->apply(round.pass, results).data() + slice.begin * owners.row_floats(),
+                       tile.own.rows());
+  owners.unpack_listed(before.floats().data(), kept.rows());
+}
+
+bool WideRows::install(const Piece& piece, const RowCodec& codec) {
+  const Tile& tile = tiles_.at(piece.slot.block);
+  return codec.install(piece, tile.from_owners, table_, tile.from_owners.received) &&
+         (copies_ == nullptr || codec.install(piece, tile.from_owners, *copies_, tile.copies));
 }
 
 void WideRows::write(std::uint32_t tile, const float* packed) {
@@ -190,11 +250,10 @@ void WideRows::compute(const SweepRound& round, std::span<float> outgoing) {
                        turn.solver->result_floats(round.pass), outgoing.data());
   }
   turn.solver->sum(round.pass, tile.rows, outgoing);
-  run_.pace(run_.solver()->work_model().per_entry / passes_ *
-            static_cast<double>(entries_.offsets[tile.rows.end] - entries_.offsets[tile.rows.begin]));
+  run_.pace(work_of_pass(round.block));
 }
 
-void WideRows::take_up(const SweepRound& round, std::span<float> incoming) {
+void WideRows::take_up(const SweepRound& round, std::span<const float> incoming) {
   const Tile& tile = tiles_[round.block];
   if (tile.rows.size() == 0) return;
   if (round.kind == RoundKind::kPartialSums) return solve_slice(round, incoming);

@@ -15,7 +15,9 @@
 #include <span>
 #include <vector>
 
+#include "cluster/sync/late_sums.hpp"
 #include "cluster/sync/routes.hpp"
+#include "cluster/sync/row_codec.hpp"
 #include "cluster/sync/sweep_schedule.hpp"
 #include "train/row_set.hpp"
 #include "train/solvers/tile_solver.hpp"
@@ -45,7 +47,16 @@ class WideRows {
   void begin_sweep(const FixedSide& own);
   [[nodiscard]] RoundShape shape_of(const SweepRound& round) const;
   void compute(const SweepRound& round, std::span<float> outgoing);
-  void take_up(const SweepRound& round, std::span<float> incoming);
+  void take_up(const SweepRound& round, std::span<const float> incoming);
+
+  // These are for the relaxed levels.
+  [[nodiscard]] double work_of_pass(std::uint32_t tile) const;
+  void skip_sums(const SweepRound& round, BackendFloats& scratch);
+  [[nodiscard]] LateSums& late_sums(std::uint32_t tile) { return tiles_.at(tile).late_sums; }
+  /// Computes the own rows of a tile from the results of its last pass.
+  void finish_own_rows(const SweepRound& round, BackendFloats& scratch);
+  /// Writes the rows of a piece to the table and to the copies.
+  [[nodiscard]] bool install(const Piece& piece, const RowCodec& codec);
 
  private:
   struct Tile {
@@ -56,6 +67,7 @@ class WideRows {
     RowList own;                   ///< The own slice, in the owners' matrix.
     RowList numbers;               ///< The same as `RowPriors::add_to_sums` takes them.
     RowList copies;                ///< The whole tile, in `copies_`.
+    LateSums late_sums;
   };
   /// The state of a tile from its first pass to its last.
   struct Turn {
@@ -65,6 +77,7 @@ class WideRows {
 
   [[nodiscard]] std::vector<std::uint32_t> tiles_of(std::span<const RowIndex> rows) const;
   [[nodiscard]] RowRange own_slice(const Tile& tile) const;
+  void exchange_counts(const data::Team& team);
   void solve_slice(const SweepRound& round, std::span<const float> parts);
 
   TrainingRun& run_;

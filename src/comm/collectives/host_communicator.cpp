@@ -85,6 +85,33 @@ OperationHandle HostCommunicator::receive(const OperationTag& tag, Rank from, st
   return transfer(tag, OperationRole::kReceiver, from, {}, buffer);
 }
 
+void HostCommunicator::post(std::vector<Letter> letters) {
+  Lock lock(mutex_);
+  for (const Letter& letter : letters) {
+    peers_.at(letter.peer).post(letter);
+    release(letter.peer);
+  }
+  flush(lock);
+}
+
+std::vector<Letter> HostCommunicator::take_letters() {
+  const Lock lock(mutex_);
+  std::vector<Letter> letters;
+  for (PeerQueues& peer : peers_) peer.take_letters(letters);
+  return letters;
+}
+
+void HostCommunicator::on_letter(std::function<void()> notify) {
+  const Lock lock(mutex_);
+  on_letter_ = std::move(notify);
+}
+
+std::optional<Rank> HostCommunicator::lost_peer() {
+  const Lock lock(mutex_);
+  if (book_.failed() && size_ > 1) return (rank_ + 1) % size_;
+  return lost_.empty() ? std::nullopt : std::optional(lost_.begin()->first);
+}
+
 void HostCommunicator::release(Rank peer) {
   if (!is_closed_ && !lost_.contains(peer)) peers_[peer].release(released_);
 }
@@ -115,7 +142,9 @@ std::span<std::byte> HostCommunicator::place_for(Rank peer, MessageKind kind, st
 
 void HostCommunicator::on_received(Rank peer, MessageKind kind) {
   Lock lock(mutex_);
+  const bool had_letters = peers_[peer].has_letters();
   peers_[peer].on_received(kind);
+  if (!had_letters && peers_[peer].has_letters()) on_letter_();
   release(peer);
   flush(lock);
 }
@@ -129,7 +158,7 @@ void HostCommunicator::on_sent(Rank peer) {
 
 void HostCommunicator::on_lost(Rank peer, const std::string& why) {
   Lock lock(mutex_);
-  lost_.try_emplace(peer, why);
+  if (lost_.try_emplace(peer, why).second) on_letter_();
   flush(lock);
 }
 

@@ -26,7 +26,7 @@ namespace concerto {
 /// Operations advance in the events of the transport. The communicator's own thread only ends them and watches their
 /// time limit, so a callback of `on_change` never runs in the transport's thread. If no operation is pending, the
 /// destructor lets the peers receive what was sent. Otherwise it aborts.
-class HostCommunicator final : public Communicator, public TransportEvents {
+class HostCommunicator final : public Communicator, public Mailbox, public TransportEvents {
  public:
   HostCommunicator(Rank rank, Rank size, const CommLimits& limits, const Formation& formation = {});
   ~HostCommunicator() override;
@@ -41,11 +41,18 @@ class HostCommunicator final : public Communicator, public TransportEvents {
   [[nodiscard]] OperationHandle exchange(const OperationTag& tag, const Pieces& pieces) override;
   [[nodiscard]] OperationHandle send(const OperationTag& tag, Rank to, std::span<const std::byte> buffer) override;
   [[nodiscard]] OperationHandle receive(const OperationTag& tag, Rank from, std::span<std::byte> buffer) override;
+  [[nodiscard]] Mailbox& mailbox() override { return *this; }
   [[nodiscard]] Result<void> wait(const OperationHandle& operation) override { return book_.wait(operation); }
   void on_change(std::function<void()> notify) override { book_.set_notify(std::move(notify)); }
   void abort(std::string_view reason) noexcept override;
   [[nodiscard]] std::optional<CommFailure> failure() const override { return book_.failure(); }
   [[nodiscard]] CommCounters counters() const noexcept override { return book_.counters(); }
+
+  void post(std::vector<Letter> letters) override;
+  [[nodiscard]] std::vector<Letter> take_letters() override;
+  void on_letter(std::function<void()> notify) override;
+  [[nodiscard]] std::optional<Rank> lost_peer() override;
+  void give_up_on(Rank peer, const std::string& why) override { on_lost(peer, why); }
 
   [[nodiscard]] std::span<std::byte> place_for(Rank peer, MessageKind kind, std::size_t bytes) override;
   void on_received(Rank peer, MessageKind kind) override;
@@ -82,6 +89,7 @@ class HostCommunicator final : public Communicator, public TransportEvents {
   std::deque<PeerQueues> peers_;
   std::map<Rank, std::string> lost_;  ///< The reason for each connection that has ended.
   std::vector<TransportMessage> released_;
+  std::function<void()> on_letter_ = [] {};
   std::uint64_t rounds_ = 0;
   bool is_flushing_ = false;
   bool is_closed_ = false;

@@ -2,12 +2,18 @@
 #include "comm/collectives/peer_queues.hpp"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include <fmt/format.h>
 
+#include "base/codec/record.hpp"
+
 namespace concerto {
 namespace {
+
+constexpr std::size_t kMostLetterHeadBytes = 1024;
+constexpr std::uint64_t kMostLetterBytes = std::uint64_t{1} << 38U;
 
 OperationRole counterpart(OperationRole role) {
   if (role == OperationRole::kRound) return role;
@@ -71,10 +77,45 @@ void PeerQueues::accept(Matching& queues, const Part& part, std::span<const std:
   }
 }
 
-/// Headers overtake segments. They are released even after a failure, so that the peer sees a disagreement too.
+void PeerQueues::post(const Letter& letter) {
+  const std::span<const std::byte> body = letter.body ? *letter.body : std::span<const std::byte>();
+  const bool is_short = is_short_piece(body.size());
+  RecordEncoder fields;
+  fields(std::uint64_t{body.size()}, letter.head);
+  if (is_short) fields.to_end(body);
+  letters_.push_back({nullptr, MessageKind::kLetter, {}, std::move(fields).bytes()});
+  for (std::size_t done = 0; !is_short && done < body.size(); done += kSegmentBytes)
+    letters_.push_back({nullptr, MessageKind::kLetterSegment, first_segment(body.subspan(done)), {}, letter.body});
+}
+
+void PeerQueues::begin_letter() {
+  RecordDecoder fields(incoming_header_);
+  std::uint64_t bytes = 0;
+  fields(bytes, arriving_.head);
+  if (!fields.ok() || bytes > kMostLetterBytes || fields.rest().size() != (is_short_piece(bytes) ? bytes : 0))
+    return reject_message();
+  auto body = std::make_shared<std::vector<std::byte>>(bytes);
+  std::ranges::copy(fields.rest(), body->begin());
+  unfilled_ = std::span(*body).subspan(fields.rest().size());
+  arriving_.peer = peer_;
+  arriving_.body = std::move(body);
+  end_letter_if_whole();
+}
+
+void PeerQueues::end_letter_if_whole() {
+  if (unfilled_.empty()) arrived_.push_back(std::exchange(arriving_, {}));
+}
+
+void PeerQueues::take_letters(std::vector<Letter>& letters) {
+  std::ranges::move(std::exchange(arrived_, {}), std::back_inserter(letters));
+}
+
+/// Headers overtake letters and segments. They are released even after a failure, so that the peer sees a disagreement
+/// too.
 void PeerQueues::release(std::vector<TransportMessage>& messages) {
   while (bytes_in_transport_ < 2 * kSegmentBytes) {
-    std::deque<Outbound>& queue = headers_.empty() && !book_->failed() ? segments_ : headers_;
+    std::deque<Outbound>& queue =
+        !headers_.empty() || book_->failed() ? headers_ : (letters_.empty() ? segments_ : letters_);
     if (queue.empty()) return;
     const Outbound& next = in_transport_.emplace_back(std::move(queue.front()));
     queue.pop_front();
@@ -86,7 +127,7 @@ void PeerQueues::release(std::vector<TransportMessage>& messages) {
 void PeerQueues::on_sent() {
   const Outbound& sent = in_transport_.front();
   bytes_in_transport_ -= sent.bytes().size();
-  book_->count_bytes(*sent.record, sent.payload.size(), 0);
+  if (sent.record != nullptr) book_->count_bytes(*sent.record, sent.payload.size(), 0);
   in_transport_.pop_front();
 }
 
@@ -100,6 +141,13 @@ std::span<std::byte> PeerQueues::place_for(MessageKind kind, std::size_t bytes) 
       incoming_header_.resize(bytes);
       return incoming_header_;
     }
+  } else if (kind == MessageKind::kLetter) {
+    if (unfilled_.empty() && bytes <= kMostLetterHeadBytes + kShortPieceBytes) {
+      incoming_header_.resize(bytes);
+      return incoming_header_;
+    }
+  } else if (kind == MessageKind::kLetterSegment) {
+    if (first_segment(unfilled_).size() == bytes) return first_segment(unfilled_);
   } else if (const auto& parts = being_filled(kind); !parts.empty()) {
     const std::span<std::byte> place = first_segment(parts.front().from);
     if (place.size() == bytes) return place;
@@ -115,6 +163,11 @@ void PeerQueues::on_received(MessageKind kind) {
     Matching& queues = matching(counterpart(header->role));
     queues.early.push_back({*header, std::exchange(incoming_header_, {})});
     return match(queues);
+  }
+  if (kind == MessageKind::kLetter) return begin_letter();
+  if (kind == MessageKind::kLetterSegment) {
+    unfilled_ = unfilled_.subspan(first_segment(unfilled_).size());
+    return end_letter_if_whole();
   }
   std::deque<Part>& parts = being_filled(kind);
   Part& part = parts.front();
@@ -136,7 +189,9 @@ bool PeerQueues::has_unsent_header() const {
 std::vector<Record> PeerQueues::waiting() const {
   std::vector<Record> records;
   const auto add = [&](const auto& queue) {
-    for (const auto& entry : queue) records.push_back(entry.record);
+    for (const auto& entry : queue) {
+      if (entry.record != nullptr) records.push_back(entry.record);
+    }
   };
   for (const Matching& queues : roles_) {
     add(queues.being_filled);

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <memory>
 #include <span>
 #include <utility>
 #include <vector>
@@ -38,6 +39,10 @@ class PeerQueues {
   /// Starts a part. Every round must be started, even if it is empty. A header is sent or awaited if the sizes require
   /// it, or if the corresponding flag is set.
   void start(const Part& part, bool must_tell, bool must_hear);
+  void post(const Letter& letter);
+  /// Moves the letters that have arrived to the end of `letters`.
+  void take_letters(std::vector<Letter>& letters);
+  [[nodiscard]] bool has_letters() const noexcept { return !arrived_.empty(); }
   /// Appends the messages that may now be given to the transport.
   void release(std::vector<TransportMessage>& messages);
   /// Returns the operations that are waiting for this peer, in any order and possibly more than once.
@@ -51,10 +56,11 @@ class PeerQueues {
 
  private:
   struct Outbound {
-    Record record;
+    Record record;  ///< Null for a letter.
     MessageKind kind = MessageKind::kHeader;
     std::span<const std::byte> payload;
-    std::vector<std::byte> header{};  ///< The whole message, if it is a header.
+    std::vector<std::byte> header{};      ///< The whole message, if it is a header.
+    std::shared_ptr<const void> owner{};  ///< Keeps the body of a letter alive.
 
     [[nodiscard]] std::span<const std::byte> bytes() const { return header.empty() ? payload : header; }
   };
@@ -76,6 +82,8 @@ class PeerQueues {
   /// Reports that `other` has started the round of `header` without a matching part for its `author`.
   void reject_unanswered(const OperationHeader& header, Rank author, Rank other);
   void reject_message();
+  void begin_letter();
+  void end_letter_if_whole();
 
   OperationBook* book_;
   Rank self_;
@@ -84,9 +92,13 @@ class PeerQueues {
   std::array<Matching, 3> roles_;
   std::vector<std::byte> incoming_header_;
   std::deque<Outbound> headers_;
+  std::deque<Outbound> letters_;
   std::deque<Outbound> segments_;
   std::deque<Outbound> in_transport_;
   std::size_t bytes_in_transport_ = 0;
+  Letter arriving_;
+  std::span<std::byte> unfilled_;  ///< What is still missing of its body.
+  std::vector<Letter> arrived_;
 };
 
 }  // namespace concerto

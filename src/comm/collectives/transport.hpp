@@ -16,6 +16,8 @@ enum class MessageKind : std::uint8_t {
   kHeader,           ///< An `OperationHeader`, followed by the piece if that is short.
   kRoundSegment,     ///< The next bytes of a long piece of an exchange.
   kTransferSegment,  ///< The next bytes of a long piece of a send.
+  kLetter,           ///< The sizes of a letter's head and body, the head, and the body if that is short.
+  kLetterSegment,    ///< The next bytes of a long body.
 };
 
 struct TransportMessage {

@@ -37,6 +37,7 @@ class NcclCommunicator final : public Communicator, public DeviceCollectives {
   [[nodiscard]] OperationHandle exchange(const OperationTag& tag, const Pieces& pieces) override;
   [[nodiscard]] OperationHandle send(const OperationTag& tag, Rank to, std::span<const std::byte> buffer) override;
   [[nodiscard]] OperationHandle receive(const OperationTag& tag, Rank from, std::span<std::byte> buffer) override;
+  [[nodiscard]] Mailbox& mailbox() override { return hosts_->mailbox(); }
   [[nodiscard]] Result<void> wait(const OperationHandle& operation) override { return book_.wait(operation); }
   void on_change(std::function<void()> notify) override { book_.set_notify(std::move(notify)); }
   void abort(std::string_view reason) noexcept override;

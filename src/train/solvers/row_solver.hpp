@@ -1,5 +1,5 @@
-// The interface for computing rows of one factor matrix while the other matrix is held fixed. It is used by local,
-// synchronous and asynchronous training, by the recovery of lost rows, and by updates, fold-in and explanations. Each
+// The interface for computing rows of one factor matrix while the other matrix is held fixed. It is used by
+// training in one process and in jobs, by the recovery of lost rows, and by updates, fold-in and explanations. Each
 // loss implements it in one subfolder.
 //
 // SGD has its own training step (sgd_step.hpp), and uses the solver of the squared loss for everything else.
@@ -218,12 +218,6 @@ class RowSolver {
   /// Returns advice on which settings to change if the model is worse than a baseline.
   [[nodiscard]] virtual std::string advice_on_quality() const = 0;
 };
-
-/// Returns whether asynchronous training uses deadlines to keep all workers in the same sweep. Otherwise each worker
-/// advances at its own pace.
-[[nodiscard]] inline bool has_deadlines(const TrainOptions& options) noexcept {
-  return options.objective.is_implicit() && options.traits().solves_rows;
-}
 
 /// Returns the number of a row's interactions that count toward its penalty.
 [[nodiscard]] EntryIndex penalty_entry_count(const Objective& objective, const CompressedRows& entries, RowIndex row);

@@ -18,6 +18,10 @@ class DeviceSolver final : public TileSolver {
   void sum(std::uint32_t pass, RowRange tile, std::span<float> sums) override {
     tile_->sum(inputs_->problem, pass, tile, sums);
   }
+  /// The kernels of the first pass also set up the tile.
+  void skip_sum(std::uint32_t pass, RowRange tile, std::span<float> sums) override {
+    if (pass == 0) sum(pass, tile, sums);
+  }
   void solve(std::uint32_t pass, RowRange slice, std::span<const float> totals, std::span<float> results) override {
     tile_->solve(inputs_->problem, pass, slice, totals, results);
   }

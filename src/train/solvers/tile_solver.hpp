@@ -38,6 +38,8 @@ class TileSolver {
   [[nodiscard]] virtual std::size_t result_floats(std::uint32_t pass) const = 0;
 
   virtual void sum(std::uint32_t pass, RowRange tile, std::span<float> sums) = 0;
+  /// Replaces `sum` in a pass to which this worker contributes nothing. It may overwrite `sums`.
+  virtual void skip_sum(std::uint32_t /*pass*/, RowRange /*tile*/, std::span<float> /*sums*/) {}
   virtual void solve(std::uint32_t pass, RowRange slice, std::span<const float> totals, std::span<float> results) = 0;
   /// Applies the results for the whole tile. After the last pass, returns the new rows in the layout of `pack_rows()`.
   virtual std::span<const float> apply(std::uint32_t /*pass*/, std::span<const float> results) { return results; }

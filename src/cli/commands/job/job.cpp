@@ -17,7 +17,7 @@
 #include "cli/commands/job/job_status.hpp"
 #include "cli/process/signals.hpp"
 #include "cluster/client/job_client.hpp"
-#include "cluster/control/level_change/level_state.hpp"
+#include "cluster/control/level_state.hpp"
 #include "cluster/metrics/level_names.hpp"
 #include "cluster/rendezvous/audit_trail.hpp"
 #include "comm/stores.hpp"

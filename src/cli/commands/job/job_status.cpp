@@ -11,7 +11,7 @@
 #include "base/json_text.hpp"
 #include "cli/output/progress.hpp"
 #include "cli/output/report.hpp"
-#include "cluster/control/level_change/level_state.hpp"
+#include "cluster/control/level_state.hpp"
 #include "cluster/rendezvous/run_origin.hpp"
 #include "monitor/job_page.hpp"
 

@@ -24,7 +24,7 @@ std::uint64_t predict_stored_bytes(const WorkerMemory& job, Rank workers) {
 }
 
 std::optional<std::uint64_t> predict_sent_bytes(const WorkerMemory& job, const ShardedOptions& layout) {
-  if (!job.options.traits().solves_rows || layout.only_concludes) return std::nullopt;
+  if (!job.options.traits().solves_rows) return std::nullopt;
   return static_cast<std::uint64_t>(predict_traffic(job.degrees, job.options, layout, layout.ranks).bytes_of_epoch());
 }
 

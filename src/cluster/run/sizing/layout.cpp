@@ -68,19 +68,6 @@ EntryIndex choose_wide_rows(const JobShape& shape, const TrainOptions& options, 
   return std::ranges::min(thresholds, {}, seconds_with);
 }
 
-/// Returns whether "auto" partitions the factors, if memory is no concern. A worker that starts alone would only mirror
-/// itself. Only replicas can be relaxed, so a job that chooses its level gives them up only if sums alone send less.
-bool gains_from_partitioning(const Config& config, const TrainOptions& options, const JobShape& shape,
-                             ShardedOptions layout) {
-  if (!options.traits().solves_rows) return true;
-  if (layout.ranks == 1 || !level_follows_layout(config, options)) return layout.ranks > 1;
-  const double to_replicas = predict_traffic(shape, options, layout, layout.ranks).sent_bytes;
-  layout.is_partitioned = true;
-  layout.wide_above = 0;
-  return supports(options.solver, "replication.collective", "grams") &&
-         predict_traffic(shape, options, layout, layout.ranks).sent_bytes < to_replicas;
-}
-
 /// On a CPU, each round costs a message to every worker, which takes more processor time than the cache misses of a
 /// large tile. On a GPU, only large tiles fill the device, and each round is an operation of NCCL.
 std::uint32_t choose_tiles(const Traffic& traffic, const TrainOptions& options, const ShardedOptions& layout,
@@ -130,6 +117,7 @@ void size_rounds(const Config& config, const TrainOptions& options, const JobSha
   const Traffic traffic = predict_traffic(shape, options, layout, layout.ranks);
   layout.wide_tiles = choose_tiles(traffic, options, layout, thrift);
   if (config.replication.rounds > 0) return;
+  layout.relaxed_rounds = std::min(layout.is_on_gpus ? 4U : 16U, most_rounds(layout.ranks));
   layout.rounds = choose_rounds(home / workers, traffic.home_mirrors, for_overlap, options, layout.is_on_gpus);
   layout.other_rounds = choose_rounds(other / workers, std::max(0.0, traffic.other_mirrors - traffic.wide_rows),
                                       for_overlap, options, layout.is_on_gpus);
@@ -139,40 +127,23 @@ void size_rounds(const Config& config, const TrainOptions& options, const JobSha
 
 }  // namespace
 
-bool level_follows_layout(const Config& config, const TrainOptions& options) {
-  return config.replication.control == "auto" && has_deadlines(options);
-}
-
-Config with_replicated_layout(Config config) {
-  config.replication.layout = "replicated";
-  return config;
-}
-
-std::string obstacle_to_partitioning(const Config& config, const TrainOptions& options, Rank founders) {
+std::string obstacle_to_partitioning(const Config& config, const TrainOptions& options) {
   if (!options.traits().solves_rows) return {};
   const ReplicationConfig& replication = config.replication;
   std::vector<std::string> changes;
   const auto need = [&](bool is_lacking, const char* setting) {
     if (is_lacking) changes.emplace_back(setting);
   };
-  const bool has_own_level = founders > 1 && !level_follows_layout(config, options);
-  need(has_own_level && replication.level != "strong", R"(replication.level = "strong")");
-  need(has_own_level && replication.control != "fixed", R"(replication.control = "fixed")");
-  need(has_own_level && replication.is_asynchronous() && replication.placement != "ring" &&
-           replication.layout != "partitioned",
-       R"(replication.layout = "partitioned")");
   need(replication.collective == "factors", R"(replication.collective = "auto")");
   need(config.compute.deterministic, "compute.deterministic = false");
   if (changes.empty()) return {};
-  const char* const by_sgd =
-      options.objective.is_implicit() ? "" : R"( (solver.kind = "sgd" allows it at every level))";
-  return fmt::format("set {}{}", fmt::join(changes, " and "), by_sgd);
+  return fmt::format("set {}", fmt::join(changes, " and "));
 }
 
 ShardedOptions job_layout(const Config& config, const TrainOptions& options, const JobShape& shape, Rank founders,
                           Thrift thrift, double gpu_link) {
   const ReplicationConfig& replication = config.replication;
-  const std::string obstacle = obstacle_to_partitioning(config, options, founders);
+  const std::string obstacle = obstacle_to_partitioning(config, options);
   if (replication.layout == "partitioned" && !obstacle.empty()) {
     throw Error(ErrorCode::kUnsupported, "to partition the factors, " + obstacle + R"(; otherwise use "auto")",
                 R"(replication.layout = "partitioned")");
@@ -189,20 +160,25 @@ ShardedOptions job_layout(const Config& config, const TrainOptions& options, con
   if (!config.compute.deterministic && !wants_systems && solver->can_tile_users() && founders > 1 &&
       shape.of(Side::kItems).rows > shape.of(Side::kUsers).rows)
     layout.home = Side::kItems;
+  // A worker that starts alone would only mirror itself.
   layout.is_partitioned = replication.layout != "replicated" && obstacle.empty() &&
-                          (replication.layout == "partitioned" || (thrift > 0 && founders > 1) ||
-                           gains_from_partitioning(config, options, shape, layout));
-  layout.only_concludes = replication.is_asynchronous() && founders > 1 &&
-                          !(layout.is_partitioned && level_follows_layout(config, options));
-  if (!layout.is_partitioned || layout.only_concludes) layout.home = Side::kUsers;
-  if (layout.is_partitioned && solves_rows && thrift > 1)
+                          (replication.layout == "partitioned" || founders > 1 || !solves_rows);
+  if (!layout.is_partitioned) layout.home = Side::kUsers;
+  // Fetched mirrors have no old version to fall back on, and NCCL cannot go on without a worker. "auto" prefers both to
+  // a relaxed level.
+  const bool is_automatic = replication.control == "auto";
+  const bool must_relax = founders > 1 && replication.level != "strong" && !is_automatic;
+  if (layout.is_partitioned && solves_rows && thrift > 1 && !must_relax)
     layout.fetch_rounds = std::min(1U << thrift, most_rounds(founders));
-  layout.sends_changes = replication.precision == "int8" && !layout.only_concludes && layout.fetch_rounds == 0;
+  layout.is_relaxed = must_relax || (founders > 1 && is_automatic && !layout.is_on_gpus && layout.fetch_rounds == 0);
+  layout.is_leased = founders > 1 && (is_automatic || replication.placement == "leased");
+  layout.sends_changes = replication.precision == "int8" && layout.fetch_rounds == 0;
+  layout.sends_halves = replication.precision == "int16";
   const std::string no_sums = obstacle_to_sums(config, options, layout.sums_systems);
   if (wants_systems && !no_sums.empty())
     throw Error(ErrorCode::kUnsupported, no_sums + R"(; use "auto" or "factors")",
                 R"(replication.collective = "grams")");
-  if (no_sums.empty() && !layout.only_concludes) {
+  if (no_sums.empty()) {
     if (wants_systems) layout.wide_above = 0;
     if (!wants_systems && layout.is_partitioned) layout.wide_above = choose_wide_rows(shape, options, layout, gpu_link);
   }
@@ -210,17 +186,8 @@ ShardedOptions job_layout(const Config& config, const TrainOptions& options, con
   return layout;
 }
 
-std::string describe_layout(const Config& config, const TrainOptions& options, const ShardedOptions& layout,
-                            const JobShape& shape) {
-  if (!layout.is_partitioned) {
-    if (!has_deadlines(options) || config.replication.level == "strong") return {};
-    Config automatic = config;
-    automatic.replication.control = "auto";
-    if (!job_layout(automatic, options, shape, layout.ranks).is_partitioned) return {};
-    return fmt::format(R"(the factors stay replicated at level {}, but strong would partition them; )"
-                       R"(replication.control = "auto" partitions them and also moves work away from slow workers)",
-                       config.replication.level);
-  }
+std::string describe_layout(const TrainOptions& options, const ShardedOptions& layout, const JobShape& shape) {
+  if (!layout.is_partitioned) return {};
   if (!options.traits().solves_rows)
     return fmt::format("the {} are partitioned, so each worker holds only its own", side_name(layout.home));
   std::string line = "the factors are partitioned, so each worker holds only its own rows and mirrors";

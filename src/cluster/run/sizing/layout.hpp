@@ -10,19 +10,10 @@
 
 namespace concerto {
 
-/// Returns whether the job derives its level from its layout instead of predicting costs. That is the case with
-/// replication.control = "auto" and a solver whose steps have deadlines (see `has_deadlines`). Such a job takes the
-/// same layout as with the default settings, and balances the load by moving blocks. Its level is strong if the layout
-/// is partitioned, and relaxed otherwise.
-[[nodiscard]] bool level_follows_layout(const Config& config, const TrainOptions& options);
-
-/// Returns `config` with the replicated layout, which a job takes after an operator has relaxed its level.
-[[nodiscard]] Config with_replicated_layout(Config config);
-
 /// Returns the settings that must change before the factors can be partitioned, as a phrase that follows "to partition
 /// the factors, ". Returns an empty string if there are none. It ignores whether `replication.layout` asks for the
 /// replicated layout.
-[[nodiscard]] std::string obstacle_to_partitioning(const Config& config, const TrainOptions& options, Rank founders);
+[[nodiscard]] std::string obstacle_to_partitioning(const Config& config, const TrainOptions& options);
 
 /// How much speed a job gives up to save memory. At 0, none. At 1, GPUs work in smaller tiles and batches. From 2 on,
 /// the mirrors are also fetched in 2^thrift rounds.
@@ -35,7 +26,7 @@ inline constexpr Thrift kMostThrift = 6;
                                         Rank founders, Thrift thrift = 0, double gpu_link = 0.0);
 
 /// Returns a log line that describes the layout, or an empty string if there is nothing to explain.
-[[nodiscard]] std::string describe_layout(const Config& config, const TrainOptions& options,
-                                          const ShardedOptions& layout, const JobShape& shape);
+[[nodiscard]] std::string describe_layout(const TrainOptions& options, const ShardedOptions& layout,
+                                          const JobShape& shape);
 
 }  // namespace concerto

@@ -10,7 +10,6 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include "cluster/metrics/consistency_index.hpp"
 #include "cluster/run/sizing/layout.hpp"
 #include "cluster/sync/sharded.hpp"
 #include "compute/backends.hpp"
@@ -26,9 +25,8 @@ namespace concerto {
 namespace {
 
 /// Returns the number of grids (partitions of its ratings into blocks) that an SGD worker keeps.
-std::uint64_t sgd_grid_count(const ShardedOptions& layout, Rank workers) {
-  constexpr std::uint64_t kGridsOfSweep = 16;
-  return layout.only_concludes ? kGridsOfSweep : std::uint64_t{kPartsPerRank} * workers;
+std::uint64_t sgd_grid_count(Rank workers) {
+  return std::uint64_t{kPartsPerRank} * workers;
 }
 
 /// Returns the shape in which "users" are the home side.
@@ -41,10 +39,10 @@ bool has_mirrors(const WorkerMemory& job, const ShardedOptions& layout) {
   return layout.is_partitioned && job.options.traits().solves_rows;
 }
 
-/// The rows that a synchronous worker holds besides its own and the whole matrices, if its solver solves rows.
+/// The rows that a worker holds besides its own and the whole matrices, if its solver solves rows.
 struct CopiedRows {
   CopiedRows(const WorkerMemory& job, const ShardedOptions& layout, Rank workers) {
-    if (!job.options.traits().solves_rows || layout.only_concludes) return;
+    if (!job.options.traits().solves_rows) return;
     constexpr double kUnevenness = 1.05;
     const MemoryShape shape = trained_shape(job.shape, layout);
     const std::unique_ptr<RowSolver> solver = make_row_solver(job.options);
@@ -122,8 +120,7 @@ class WorkerSizes {
     const bool has_snapshots = !job_->config.output.snapshots.empty();
     const std::uint64_t snapshot = has_snapshots ? (keeps_best_ ? 2 : 1) * per_worker(users_ + items_) : 0;
     const std::uint64_t warm = predict_warm_start_bytes(job_->config, job_->shape, std::max(workers_, 1U));
-    const std::uint64_t training =
-        interaction_bytes() + recovery_bytes() + (layout_->only_concludes ? asynchronous_bytes() : synchronous_bytes());
+    const std::uint64_t training = interaction_bytes() + recovery_bytes() + factor_bytes() + queue_bytes();
     return kConnectionsAndThreads + backend_working_bytes() + snapshot + warm + std::max(training, finishing_bytes());
   }
 
@@ -142,7 +139,7 @@ class WorkerSizes {
   /// other workers' rows that lie in between. Once blocks have changed owners, that may be nearly all rows.
   [[nodiscard]] std::uint64_t row_offset_bytes() const {
     const bool are_contiguous = !is_sgd_ && !job_->is_elastic;
-    const bool are_local = layout_->is_partitioned && !layout_->only_concludes && (job_->is_cuda || are_contiguous);
+    const bool are_local = layout_->is_partitioned && (job_->is_cuda || are_contiguous);
     return are_local ? per_worker(offsets_) : offsets_;
   }
 
@@ -191,10 +188,10 @@ class WorkerSizes {
     return sum + (config.model.recency > 0.0 ? per_worker(users) : 0);
   }
 
-  /// Returns the extra memory needed after a worker is lost. A synchronous worker then reads its new, larger set of
+  /// Returns the extra memory needed after a worker is lost. A worker then reads its new, larger set of
   /// interactions while it still has the previous set.
   [[nodiscard]] std::uint64_t recovery_bytes() const {
-    if (workers_ >= layout_->ranks || layout_->only_concludes) return 0;
+    if (workers_ >= layout_->ranks) return 0;
     return offsets_ + per_worker(shape_.entries * (shape_.values ? 8 : 4));
   }
 
@@ -207,10 +204,10 @@ class WorkerSizes {
     // SGD keeps counts and learning rates for all users. A GPU also needs the counts of each grid, and the CPU a list
     // of each grid's rows.
     return backend + offsets_ / 2 + row_offset_bytes() + 4 * own.entries +
-           (job_->is_cuda ? sgd_grid_count(*layout_, workers_) * row_offset_bytes() : 0);
+           (job_->is_cuda ? sgd_grid_count(workers_) * row_offset_bytes() : 0);
   }
 
-  [[nodiscard]] std::uint64_t synchronous_bytes() const {
+  [[nodiscard]] std::uint64_t factor_bytes() const {
     constexpr std::uint64_t kCheapCopyBytes = std::uint64_t{32} << 20U;
     std::uint64_t sum = own_bytes() + bytes_of(copied_.all() + rows_for_metrics(*job_, *layout_, copied_));
     if (has_mirrors(*job_, *layout_)) {
@@ -226,17 +223,16 @@ class WorkerSizes {
     return sum + (keeps_best_ ? 3 : 2) * (items_ + replicas() * per_worker(users_));
   }
 
-  [[nodiscard]] std::uint64_t asynchronous_bytes() const {
+  /// At a relaxed level, an owner keeps each worker's last sums. For a paused worker, the queues hold one version of
+  /// the rows that are on their way to it, and on that worker of its mirrors.
+  [[nodiscard]] std::uint64_t queue_bytes() const {
     const ReplicationConfig& replication = job_->config.replication;
-    std::uint64_t sum = items_ + (layout_->is_partitioned ? replicas() * per_worker(users_) : users_);
-    // Add the extra copies of blocks, including those in transit. SGD also stores its deltas to the item factors.
-    sum += is_sgd_ ? 2 * per_worker(users_) + 3 * items_ : per_worker(users_ + items_) + users_ / 2;
-    // Each owner keeps the last 8-bit changes of its blocks.
-    if (replication.precision == "int8") sum += per_worker(users_ + items_) / 4;
-    // Early stopping keeps the best epoch, three epochs that wait for their metrics (more if they are small), and one
-    // that is being evaluated.
-    if (keeps_best_) sum += 5 * (items_ + per_worker(users_));
-    return sum + (replication.sample_seconds > 0.0 ? predict_sampling_bytes(shape_) : 0);
+    if (!replication.may_relax() || workers_ == 1 || layout_->fetch_rounds > 0) return 0;
+    if (is_sgd_) return 2 * items_ + per_worker(users_);
+    const std::uint64_t floats =
+        layout_->sums_systems ? make_row_solver(job_->options)->sum_floats_per_item() : shape_.rank;
+    const std::uint64_t rows = layout_->is_partitioned ? bytes_of(copied_.home + copied_.other) : users_ + items_;
+    return copied_.wide * floats * sizeof(float) + (replication.precision == "int16" ? rows / 2 : rows);
   }
 
   const WorkerMemory* job_;
@@ -267,17 +263,9 @@ std::uint64_t extra_device_bytes(const WorkerMemory& job, const ShardedOptions& 
   const bool descends = !job.options.traits().solves_rows;
   const std::uint64_t row = (std::uint64_t{own.rank} + 2) * sizeof(float);
   const std::uint64_t rows = std::uint64_t{own.users} + own.items;
-  std::uint64_t sum = descends ? (sgd_grid_count(layout, workers) - 1) * sizeof(float) * rows : 0;
+  std::uint64_t sum = descends ? (sgd_grid_count(workers) - 1) * sizeof(float) * rows : 0;
   const MemoryShape of_model = trained_shape(own, layout);
   sum += priors_device_bytes(job.options, of_model.users, of_model.items);
-  // Asynchronous training. ALS holds this worker's rows twice, from before a step and in 16 bits, plus a batch of other
-  // workers' rows.
-  if (layout.only_concludes) {
-    constexpr std::uint64_t kOneBatchBytes = std::uint64_t{12} << 20U;
-    if (!descends) return sum + 2 * row * rows / workers + kOneBatchBytes;
-    // SGD holds the items of a step before and after it, and one block of users on its way to the host.
-    return sum + row * (2 * std::uint64_t{own.items} + job.shape.users / kBlocksPerTable);
-  }
   const CopiedRows copied(job, layout, workers);
   // A table's rows are padded, and have a copy in 16 bits.
   const std::size_t factor = sizeof(float) + (job.config.compute.gather == "fp32" ? 0 : sizeof(std::uint16_t));
@@ -287,21 +275,6 @@ std::uint64_t extra_device_bytes(const WorkerMemory& job, const ShardedOptions& 
   if (descends) sum += 2 * row * own.items;  // The parts in flight.
   // Add a copy of the factors from the start of the epoch.
   return sum + row * (has_mirrors(job, layout) ? own.items + copied.lasting : rows);
-}
-
-/// Returns the fewest workers with which the job can change to the replicated layout, or `kNoRank` if it cannot. During
-/// the change, a worker holds one more copy of the training state.
-Rank min_workers_to_replicate(WorkerMemory job, const ShardedOptions& from, Rank workers, const auto& has_room) {
-  if (!level_follows_layout(job.config, job.options)) return kNoRank;
-  job.config = with_replicated_layout(job.config);
-  const ShardedOptions to = job.layout_with(std::max(workers, 2U), 0);
-  std::uint64_t state = 0;
-  for (const RowIndex rows : {job.shape.users, job.shape.items})
-    state += (job.options.stop_after > 0 ? 2 : 1) * FactorTable::bytes({rows, job.shape.rank, job.shape.biases});
-  Rank least = kNoRank;
-  while (workers > 0 && has_room(to, workers, state + std::max(job.bytes(from, workers), job.bytes(to, workers))))
-    least = workers--;
-  return least;
 }
 
 /// Returns advice on the changes that would let a job of `workers` fit into `room` bytes each.
@@ -319,12 +292,16 @@ std::string suggest_memory_remedies(const WorkerMemory& job, Rank workers, std::
     ways.emplace_back("launch with --max-restarts 0 and without --min-ranks (losing a worker then ends the job)");
   }
   if (workers > 1 && !job.layout_for(workers, room).is_partitioned) {
-    std::string change = obstacle_to_partitioning(job.config, job.options, workers);
+    std::string change = obstacle_to_partitioning(job.config, job.options);
     if (job.config.replication.layout == "replicated") {
       change = R"(remove replication.layout = "replicated")" + (change.empty() ? "" : " and " + change);
     }
     ways.push_back("partition the factors, so that each worker holds only its own: " + change);
   }
+  other = job;
+  other.config.replication.level = "strong";
+  if (job.config.replication.level != "strong" && job_fits_in_memory(other, workers, room))
+    ways.emplace_back(R"(set replication.level = "strong", under which mirrors can be fetched in rounds)");
   if (!job.config.model.warm_start.empty()) {  // A warm start fixes the number of factors.
     return ways.empty() ? "use less data," : fmt::format("{}", fmt::join(ways, ", or "));
   }
@@ -336,12 +313,6 @@ std::string suggest_memory_remedies(const WorkerMemory& job, Rank workers, std::
 }
 
 }  // namespace
-
-std::uint64_t predict_sampling_bytes(const MemoryShape& shape) {
-  const std::uint64_t rows = std::uint64_t{std::min(shape.users, kSampledRows)} + std::min(shape.items, kSampledRows);
-  const std::uint64_t bytes = rows * (shape.rank + (shape.biases ? 1 : 0)) * sizeof(float);
-  return (most_samples(bytes) + 1) * bytes;  // Comparing the samples takes one more copy.
-}
 
 WorkerMemory::WorkerMemory(Config its_config, TrainOptions its_options, const LoadedData& its_data, unsigned threads)
     : config(std::move(its_config)),
@@ -362,9 +333,7 @@ MemoryShape WorkerMemory::backend_shape(const ShardedOptions& layout, Rank worke
   MemoryShape own = trained_shape(shape, layout);
   own.entries = (own.entries + workers - 1) / workers;
   own.sums_systems = own.sums_systems || (layout.has_wide_rows() && layout.sums_systems);
-  // Asynchronous workers keep global row numbers, because blocks change hands while they train.
-  if (layout.is_partitioned && !layout.only_concludes)
-    own.all_users = std::exchange(own.users, (own.users - 1) / workers + 1);
+  if (layout.is_partitioned) own.all_users = std::exchange(own.users, (own.users - 1) / workers + 1);
   if (has_mirrors(*this, layout)) own.all_items = std::exchange(own.items, (own.items - 1) / workers + 1);
   return own;
 }
@@ -454,7 +423,7 @@ MemoryCheckResult require_rank_memory(const Config& config, const TrainOptions& 
     throw memory_error(memory.bytes(layout, fewest), memory_left(budget_of(fewest)), budget_of(fewest), shrunk,
                        fmt::format("raise --min-ranks to {}", least));
   }
-  return {memory, resident_bytes(), thrift, least, min_workers_to_replicate(memory, layout, workers, has_room)};
+  return {memory, resident_bytes(), thrift, least};
 }
 
 }  // namespace concerto

@@ -61,9 +61,6 @@ struct MemoryCheckResult {
   std::uint64_t held_bytes = 0;  ///< The resident memory when the prediction was made.
   Thrift thrift = 0;             ///< The least with which this worker has room.
   Rank least_workers = 1;        ///< With fewer workers, this worker's part of the job would not fit in memory.
-  /// A partitioned job needs this many workers to change to the replicated layout. It is kNoRank if the job cannot
-  /// change its layout, or if the replicated one does not fit.
-  Rank least_to_replicate = kNoRank;
 };
 
 /// Checks this worker's memory. Throws Error{kOutOfMemory} if its share does not fit, or would not fit after the job
@@ -72,8 +69,5 @@ struct MemoryCheckResult {
 [[nodiscard]] MemoryCheckResult require_rank_memory(const Config& config, const TrainOptions& options,
                                                     const LoadedData& data, Engine& engine, const JobEnvironment& job,
                                                     unsigned local_ranks, double gpu_link = 0.0);
-
-/// Returns the most memory that a worker's samples for the consistency index can take.
-[[nodiscard]] std::uint64_t predict_sampling_bytes(const MemoryShape& shape);
 
 }  // namespace concerto

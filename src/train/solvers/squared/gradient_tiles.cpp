@@ -64,6 +64,10 @@ class ConjugateGradientTiles final : public TileSolver {
         {problem_->ratings, problem_->fixed, tile, problem_->objective, product_form(pass), input_vectors(pass)}, sums);
   }
 
+  void skip_sum(std::uint32_t pass, RowRange tile, std::span<float> /*sums*/) override {
+    if (pass == 0) begin_tile(tile);
+  }
+
   void solve(std::uint32_t pass, RowRange slice, std::span<const float> totals, std::span<float> results) override {
     if (pass == 0) begin_slice(slice, totals);
     const std::size_t first = slice.begin - tile_.begin;

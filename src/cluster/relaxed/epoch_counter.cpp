@@ -1,0 +1,58 @@
+// Turns the tallies of an iteration into progress (see epoch_counter.hpp).
+#include "cluster/relaxed/epoch_counter.hpp"
+
+#include <algorithm>
+#include <cmath>
+
+#include "planted_node.hpp"
+
+namespace concerto {
+
+void EpochCounter::close() noexcept {
+  is_closing_ = true;
+  call_barrier();
+}
+
+void EpochCounter::hear(const PeerStatus& status) noexcept {
+  heard_ = std::max(heard_, std::min(status.progress, std::nextafter(epochs_, 0.0)));
+  called_ = std::max(called_, status.barriers);
+  is_closing_ = is_closing_ || (status.is_closing && !planted(NodeBug::kIgnoreClosing));
+}
+
+void EpochCounter::begin_iteration() noexcept {
+  at_start_ = progress_ = std::max(progress_, heard_);
+  if (is_closing_ || completed() + 1 >= epochs_) close();
+  is_last_ = is_closing_;
+}
+
+bool EpochCounter::end_iteration(std::span<const std::optional<Tally>> tallies, bool counts) {
+  double skipped = 0.0;
+  std::size_t votes = 0;
+  std::size_t closers = 0;
+  for (const std::optional<Tally>& tally : tallies) {
+    skipped += 1.0 - (tally ? tally->share : 0.0);
+    if (!tally) continue;
+    if (!planted(NodeBug::kCountAlone)) progress_ = std::max(progress_, tally->progress);
+    votes += tally->votes ? 1 : 0;
+    closers += tally->closes ? 1 : 0;
+  }
+  const bool is_barrier = votes == tallies.size() || (planted(NodeBug::kMeetByMajority) && 2 * votes > tallies.size());
+  const double next = std::floor(progress_) + 1.0;
+  // A row that was skipped also slows the convergence of the rows that read it. The square root was fitted to runs on 2
+  // to 16 workers.
+  const double worth = counts ? 1.0 - std::sqrt(skipped / static_cast<double>(tallies.size())) : 0.0;
+  const bool is_end = closers == tallies.size() || (planted(NodeBug::kCloseWithoutAll) && closers > 0);
+  if (is_barrier && is_end) {
+    progress_ = next;
+  } else if (closers == 0 && next < epochs_ && (is_barrier || !is_called())) {
+    progress_ = std::min(progress_ + worth, std::nextafter(next + 1.0, 0.0));
+  } else {
+    progress_ = std::min(progress_ + worth, std::nextafter(next, 0.0));
+  }
+  is_last_ = is_barrier && is_end;
+  if (!is_barrier || progress_ < next) return false;
+  ++barriers_;
+  return true;
+}
+
+}  // namespace concerto

@@ -1,0 +1,129 @@
+// Decides which of its own steps a late worker skips (see deadlines.hpp).
+#include <algorithm>
+#include <ranges>
+
+#include "cluster/relaxed/deadlines.hpp"
+#include "planted_node.hpp"
+
+namespace concerto {
+namespace {
+
+/// After half of the workers have finished, the others get this fraction of their time more.
+constexpr double kGrace = 0.1;
+/// Shorter delays mostly come from the operating system's scheduler.
+constexpr double kLeastGraceSeconds = 0.005;
+/// A worker that is at least so fast, relative to a quorum, computes all of its sums.
+constexpr double kSpeedForAllSums = 0.7;
+
+}  // namespace
+
+bool Deadlines::is_full_iteration() const noexcept {
+  return (iteration() == 0 && !planted(NodeBug::kSkipFirstIteration)) || epoch_ <= options_.full_epochs ||
+         (epochs_.is_last() && !planted(NodeBug::kSkipWhileClosing));
+}
+
+/// However slow a worker is, it solves each block once in two epochs, or once in each fifteenth of a longer job.
+bool Deadlines::must_do(const PieceSlot& slot) const {
+  const auto last = done_.find(slot);
+  if (last == done_.end()) return is_full_iteration();
+  const double most_epochs = std::max(2.0, job_.epochs / 15.0);
+  return is_full_iteration() || epochs_.progress() - last->second.progress >= most_epochs ||
+         (lag_of(slot, last->second.iteration) > most_misses(side()) && !planted(NodeBug::kSkipBeyondBound));
+}
+
+/// The rows of a sweep share one deadline. Each part of SGD has its own.
+bool Deadlines::is_late(std::uint32_t round) const {
+  if (rounds_[round].kind == RoundKind::kRows && rows_done_ == 0.0) return false;
+  while (!is_waited_for(round)) ++round;
+  const std::optional<double> finished = quorum_at_[round];
+  return finished && now_ - *finished > std::max(kLeastGraceSeconds, kGrace * (*finished - solving_since_));
+}
+
+/// A pass of sums is one long step, so a slow worker must leave it out in advance. It spends its time on the first
+/// passes, which decide where the rows converge to. The later ones only set the lengths of the steps.
+bool Deadlines::can_afford_sums(const SweepRound& round) {
+  if (speed_ >= kSpeedForAllSums) return true;
+  if (round.pass > 0) return false;
+  const auto passes = std::ranges::count_if(rounds_, [&](const SweepRound& other) {
+    return other.kind == RoundKind::kPartialSums && other.block == round.block;
+  });
+  double& credit = done_[slot_of(round)].credit;
+  credit = std::min(credit, 1.0) + speed_ * static_cast<double>(passes);
+  return credit >= 1.0;
+}
+
+std::optional<StepOrder> Deadlines::begin_step(std::uint32_t index) {
+  const SweepRound& round = rounds_[index];
+  const PieceSlot slot = slot_of(round);
+  bool skips = is_overtaken_ && index > 0;
+  if (round.work > 0.0 && !skips) {
+    const auto is_cut_off = [this](const Peer& peer) { return peer.is_absent && is_unconfirmed(peer); };
+    skips = std::ranges::any_of(peers_, is_cut_off) && !planted(NodeBug::kStepWithoutAbsent);
+    is_holding_ = !skips && std::ranges::any_of(
+                                peers_, [this](const Peer& peer) { return !peer.is_absent && is_unconfirmed(peer); });
+    if (is_holding_ && !planted(NodeBug::kStepUnconfirmed)) return std::nullopt;
+    const bool is_behind = round.kind == RoundKind::kPartialSums ? !can_afford_sums(round) : is_late(index);
+    skips = skips || (is_behind && !must_do(slot));
+  }
+  is_holding_ = false;
+  skips_step_ = skips;
+  has_skipped_ = has_skipped_ || (skips && round.work > 0.0);
+  if (!skips) {
+    LastDone& last = done_[slot];
+    last = {iteration(), epochs_.progress(), std::max(0.0, last.credit - 1.0)};
+    if (round.kind == RoundKind::kPart || rows_done_ == 0.0) solving_since_ = now_;
+    if (round.kind == RoundKind::kRows) rows_done_ += round.work;
+    work_.front() += round.work;
+  }
+  if (!skips || round.pass > 0) work_.back() += round.work;
+  votes_ = round.kind == RoundKind::kTally && epochs_.is_called() && (is_whole_ || planted(NodeBug::kVoteWithGaps));
+  StepOrder order{.block = round.block, .skips = skips, .votes = votes_, .is_first = iteration() == 0};
+  order.version = version_of({sweep_, index});
+  for (const Peer& peer : peers_) {
+    // Changes would also pile up behind a link that has stalled in this direction only.
+    const bool is_clogged = round.kind == RoundKind::kRows && peer.link.has_unsent(slot);
+    order.absent.push_back((peer.is_absent || is_clogged) && !planted(NodeBug::kChangesToAbsent));
+  }
+  return order;
+}
+
+Tally Deadlines::own_tally() const {
+  const auto share = [this](double work) {
+    return has_skipped_ || !is_whole_ ? std::min(1.0, work / std::max(work_of_iteration_, 1.0)) : 1.0;
+  };
+  constexpr double kLeastShare = 0.01;
+  return {epochs_.progress(), work_of_iteration_ > 0.0 ? share(work_.back()) : 1.0,
+          busy_seconds_ / std::max(kLeastShare, share(work_.front())), votes_, epochs_.is_last()};
+}
+
+/// A sweep with sums says little, because its rows may be few.
+void Deadlines::measure_speed() {
+  if (came_late_ || is_overtaken_ || std::ranges::contains(rounds_, RoundKind::kPartialSums, &SweepRound::kind)) return;
+  double all = 0.0;
+  for (const SweepRound& round : rounds_) all += round.work;
+  const double of_quorum = quorum_at_[sent_].value_or(now_) - solving_since_ + kLeastGraceSeconds;
+  speed_ = all > 0.0 ? std::clamp(rows_done_ / all * of_quorum / (now_ - solving_since_ + 1e-9), 0.0, 1.0) : 1.0;
+}
+
+void Deadlines::end_step(std::vector<Piece> pieces) {
+  const SweepRound& round = rounds_[sent_];
+  if (round.kind == RoundKind::kRows && is_waited_for(sent_)) measure_speed();
+  pieces.resize(job_.ranks);
+  for (Rank to = 0; to < job_.ranks; ++to) {
+    Piece& piece = pieces[to];
+    piece.at = {sweep_, sent_};
+    piece.slot = slot_of(round);
+    if (round.kind == RoundKind::kWideRows) piece.slot.pass = 0;
+    piece.epoch = epoch_;
+    if (round.kind == RoundKind::kPart && !skips_step_) piece.version = version_of(piece.at);
+    if (round.kind == RoundKind::kTally) piece.tally = own_tally();
+    // What belongs to a pass is valid only between workers that have both had the passes before.
+    if (peers_[to].is_absent && !piece.slot.lasts()) piece.payload = nullptr;
+    if (!piece.payload && !is_waited_for(sent_)) continue;
+    to == job_.rank ? receive(to, {{}, std::move(piece)}) : peers_[to].link.send(std::move(piece), now_);
+  }
+  ++sent_;
+  observe_peers();
+}
+
+}  // namespace concerto

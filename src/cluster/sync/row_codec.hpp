@@ -1,0 +1,52 @@
+// Encodes rows in 32, 16 or 8 bits, on the host. The owner replaces its rows by the rounded ones, so all copies of a
+// version are bit-identical. README.md explains why all copies share the base of a change.
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <span>
+#include <vector>
+
+#include "cluster/relaxed/piece.hpp"
+#include "cluster/sync/routes.hpp"
+#include "compute/quantized_rows.hpp"
+#include "compute/row_changes.hpp"
+#include "train/training_run.hpp"
+
+namespace concerto {
+
+[[nodiscard]] Payload make_payload(std::span<const float> values);
+[[nodiscard]] std::span<const float> floats_of(const Payload& payload);
+
+/// Encoded rows are padded to whole floats.
+class RowCodec {
+ public:
+  explicit RowCodec(TrainingRun& run);
+
+  /// Returns the size of an encoded row, in floats.
+  [[nodiscard]] std::size_t width(RowEncoding encoding) const noexcept;
+  /// Calls `solve`, and returns `rows` as it has left them, encoded. If `solve` is empty, the rows are only read.
+  [[nodiscard]] std::vector<float> encode(RowStore& store, std::span<const RowIndex> rows, RowEncoding encoding,
+                                          const std::function<void()>& solve) const;
+  void install(std::span<const float> encoded, RowEncoding encoding, RowStore& store,
+               std::span<const RowIndex> rows) const;
+
+  /// Like `encode`, but returns a piece of the route for each worker. An `absent` worker gets exact rows in place of
+  /// changes, so that they can replace what is still queued for it.
+  [[nodiscard]] std::vector<Piece> publish(RowStore& store, const RowRoute& route, RowEncoding encoding,
+                                           const std::vector<bool>& absent, const std::function<void()>& solve) const;
+  /// Writes a piece to its sender's part of `rows`. Returns false if its size does not fit.
+  bool install(const Piece& piece, const RowRoute& route, RowStore& store, const RowList& rows) const;
+
+ private:
+  [[nodiscard]] std::vector<float> bases(const RowStore& store, std::span<const RowIndex> rows,
+                                         RowEncoding encoding) const;
+  void decode(std::span<const float> encoded, RowEncoding encoding, std::span<float> values, RowStore& store,
+              std::span<const RowIndex> rows) const;
+
+  Backend* backend_;
+  QuantizedRows halves_;
+  RowDeltaCodec changes_;
+};
+
+}  // namespace concerto

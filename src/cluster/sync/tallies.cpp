@@ -1,0 +1,60 @@
+// Packs and unpacks tallies (see tallies.hpp).
+#include "cluster/sync/tallies.hpp"
+
+#include <algorithm>
+#include <memory>
+
+#include "base/codec/record.hpp"
+
+namespace concerto {
+namespace {
+
+/// Returns false if `part` is not of the size that the blocks of `owner` have.
+bool fill_blocks(const Exchange& sums, Rank owner, std::span<const std::byte> part) {
+  for (const GatherBlock& block : sums.blocks) {
+    if (block.owner != owner) continue;
+    if (part.size() < block.bytes) return false;
+    std::ranges::copy(part.first(block.bytes), sums.buffer.subspan(block.offset).begin());
+    part = part.subspan(block.bytes);
+  }
+  return part.empty();
+}
+
+}  // namespace
+
+std::vector<Piece> make_tallies(const ShardedOptions& sharding, const Exchange& sums, const BlockParcel& replicas,
+                                std::span<const Rank> successors) {
+  std::vector<std::byte> own;
+  for (const GatherBlock& block : sums.blocks) {
+    if (block.owner == sharding.rank) own.append_range(sums.buffer.subspan(block.offset, block.bytes));
+  }
+  RecordEncoder fields;
+  fields(own);
+  std::vector pieces(sharding.ranks,
+                     Piece{std::make_shared<const std::vector<std::byte>>(RecordEncoder(fields).bytes())});
+  if (replicas.values == nullptr || successors.empty()) return pieces;
+  fields.to_end(replicas.bytes());
+  const Payload with_replicas = std::make_shared<const std::vector<std::byte>>(std::move(fields).bytes());
+  for (const Rank distance : successors) pieces[(sharding.rank + distance) % sharding.ranks].payload = with_replicas;
+  return pieces;
+}
+
+bool take_tallies(TrainingRun& run, std::span<const Piece> pieces, const Exchange& sums) {
+  Rank filled = 0;
+  for (const Piece& piece : pieces) {
+    if (piece.slot.kind != RoundKind::kTally) continue;
+    RecordDecoder fields(*piece.payload);
+    std::span<const std::byte> part;
+    fields.read_trusted(part);
+    if (piece.is_current && !part.empty() && fill_blocks(sums, piece.sender, part)) ++filled;
+    if (fields.is_at_end()) continue;
+    const BlockParcel replicas =
+        run.holdings->room_for(blocks_of_owner(run.plan, run.sharding.home, piece.sender, piece.epoch));
+    CONCERTO_CHECK(replicas.bytes().size() == fields.rest().size(), "replicas have the wrong size");
+    std::ranges::copy(fields.rest(), replicas.bytes().begin());
+    run.holdings->put(replicas);
+  }
+  return filled == run.sharding.ranks;
+}
+
+}  // namespace concerto
