@@ -27,7 +27,6 @@ constexpr std::uint32_t kHighestRank = 65'536;
 constexpr Range kFinite{-kLargest, kLargest, "a finite number"};
 constexpr Range kAtLeastOne{1.0, kLargest, "a finite number of at least 1"};
 constexpr Range kShareOrAll{0.0, 1.0, "a number above 0 and at most 1", true};
-constexpr Range kUpToHalf{0.0, 0.5, "a fraction from 0 to 0.5"};
 constexpr Range kListWeight{0.0, 1000.0, "a number from 0 to 1000"};
 constexpr Range kUpToOne{0.0, 1.0, "a number from 0 to 1"};
 constexpr Range kBelowOne{0.0, 1.0, "a number of at least 0 and below 1", false, true};
@@ -383,8 +382,7 @@ std::vector<Key> solver_keys(SolverConfig& solver) {
       {"solver.momentum", RealKey{solver.momentum, kBelowOne},
        "For ALS: extrapolates the factors by this fraction of their change after each sweep. 0 turns it off."},
       {"solver.accelerate", FlagKey{solver.accelerate},
-       "For ALS: applies momentum on an automatic schedule, so that fewer epochs are needed. It works at every "
-       "consistency level on implicit feedback, and needs synchronous training on ratings."},
+       "For ALS: applies momentum on an automatic schedule, so that fewer epochs are needed."},
       {"solver.epochs",
        CountKey{solver.epochs, 1, kMostEpochs},
        "The number of passes over the data. The default is 20 for SGD, 10 for other solvers on ratings, and 15 for "
@@ -396,7 +394,7 @@ std::vector<Key> solver_keys(SolverConfig& solver) {
        RealKey{solver.tolerance, kBelowOne},
        "For ALS: once an epoch lowers the loss by less than this fraction, the next epoch is the last. The default is "
        "0.001 if solver.inner is \"pcg\" and solver.epochs is not set. Otherwise, and as the fixed default, it is 0, "
-       "and all epochs run. On ratings, it applies only to synchronous training.",
+       "and all epochs run.",
        {},
        kFitted},
       {"solver.learning_rate",
@@ -463,9 +461,9 @@ std::vector<Key> replication_keys(ReplicationConfig& replication) {
   return {
       {"replication.level", WordKey{replication.level, {"strong", "bounded", "eventual"}},
        "The consistency level of distributed training. \"strong\" is synchronous: every step waits for the factors of "
-       "all workers. \"bounded\" allows a staleness of up to replication.max_lag sweeps, and \"eventual\" sets no "
-       "limit. On implicit feedback, these two give each half-sweep a deadline, and \"eventual\" waits for half of the "
-       "workers, and for all only in the closing sweeps. On ratings, a step of \"eventual\" never waits."},
+       "all workers. The two relaxed levels give each sweep a deadline, shortly after half of the workers have "
+       "finished it. \"bounded\" allows a staleness of up to replication.max_lag sweeps, and \"eventual\" sets no "
+       "limit. All workers are still waited for at an evaluation, a checkpoint and the end."},
       {"replication.max_lag", CountKey{replication.max_lag, 0, 1'000'000},
        "For level \"bounded\": the largest staleness that a worker tolerates, in sweeps. A worker waits if the factors "
        "that it needs are older. A larger value reduces the waiting for slow workers, but lets workers compute with "
@@ -475,70 +473,56 @@ std::vector<Key> replication_keys(ReplicationConfig& replication) {
        "worker has its own rows, and mirrors of the rows that its interactions name. \"auto\" partitions them unless "
        "another setting needs replicas."},
       {"replication.collective", WordKey{replication.collective, {"auto", "factors", "grams"}},
-       "What synchronous ALS workers exchange. With \"factors\", every updated row goes to all workers, so the layout "
-       "is replicated. With \"grams\", all items are solved from partial Gram matrices, or from gradients with the "
+       "What ALS workers exchange. With \"factors\", every updated row goes to all workers, so the layout is "
+       "replicated. With \"grams\", all items are solved from partial Gram matrices, or from gradients with the "
        "softmax loss, so user factors need not be sent. \"auto\" chooses the cheaper way for each row."},
       {"replication.rounds", CountKey{replication.rounds, 0, 4096},
        "For ALS and iALS++: the number of steps into which a worker divides a sweep. The results of one step are sent "
-       "while the next is computed. If 0, the number is chosen from the size of the data."},
+       "while the next is computed, and at the relaxed levels a late worker skips whole steps. If 0, the number is "
+       "chosen from the size of the data and the level."},
       {"replication.digest_every", CountKey{replication.digest_every, 0, kMostEpochs},
-       "The number of epochs between checks that the workers' copies of the factors are identical. 0 turns the check "
-       "off."},
+       "The number of epochs between checks that the workers' copies of the factors are identical. The relaxed levels "
+       "check only if all workers meet after that epoch. 0 turns the check off."},
       {"replication.replicas", CountKey{replication.replicas, 1, 1024, "all"},
        "For SGD: the number of workers that hold each user's factors, including the owner. With n replicas, up to n - "
        "1 workers can fail at once without any factors being lost."},
       {"replication.window_kib", CountKey{replication.window_kib, 64, kMostWindowKib},
-       "For asynchronous training: the maximum amount of unacknowledged data in flight to one worker, in KiB. A window "
-       "of the bandwidth times twice the round-trip time is enough. With a larger window, new versions of the factors "
+       "For the relaxed levels: the maximum amount of unacknowledged data in flight to one worker, in KiB. A window of "
+       "the bandwidth times twice the round-trip time is enough. With a larger window, new versions of the factors "
        "queue behind old ones in the network."},
       {"replication.precision", WordKey{replication.precision, {"int16", "fp32", "int8"}},
-       "The precision in which workers send rows of factors. \"int16\" halves the traffic of asynchronous "
-       "training, with an error of at most 2^-15 of the largest value in each row, and sends exact rows at level "
-       "\"strong\". \"int8\" sends the change of each value in 8 bits at every level, which takes about a quarter of "
-       "the bytes of \"fp32\". It cannot be combined with compute.deterministic. SGD and partial sums always use "
-       "\"fp32\"."},
+       "The precision in which workers send rows of factors. \"int16\" halves the size of a row at the relaxed levels, "
+       "with an error of at most 2^-15 of its largest value, and sends exact rows at level \"strong\". \"int8\" sends "
+       "the change of each value in 8 bits at every level, which takes about a quarter of the bytes of \"fp32\". It "
+       "cannot be combined with compute.deterministic. SGD and partial sums always use \"fp32\"."},
       {"replication.sample_seconds", RealKey{replication.sample_seconds, kNotNegative},
-       "For asynchronous training: the interval in seconds between measurements of how much the replicas differ "
-       "(consistency_index in the report). 0 turns the measurements off."},
+       "For the relaxed levels: the seconds that each value of consistency_index in the report covers. A long job uses "
+       "a multiple, so that there are at most 256 values. 0 turns the index off."},
       {"replication.items.level", WordKey{replication.items.level, {"same", "strong", "bounded", "eventual"}},
        "A separate consistency level for the item factors. If \"same\", replication.level applies. Any other value "
        "requires replication.level to be \"bounded\" or \"eventual\"."},
       {"replication.items.max_lag", CountKey{replication.items.max_lag, 0, 1'000'000},
        "The staleness bound of the item factors, in sweeps, if replication.items.level is \"bounded\"."},
       {"replication.users.level", WordKey{replication.users.level, {"same", "strong", "bounded", "eventual"}},
-       "A separate consistency level for the user factors. If either factor matrix has the level \"strong\", both "
-       "matrices are read synchronously."},
+       "A separate consistency level for the user factors, like replication.items.level. SGD uses the stricter of the "
+       "two."},
       {"replication.users.max_lag", CountKey{replication.users.max_lag, 0, 1'000'000},
        "The staleness bound of the user factors, in sweeps, if replication.users.level is \"bounded\"."},
       {"replication.control", WordKey{replication.control, {"fixed", "manual", "sentinel", "auto"}},
-       "How the consistency level can change during a run. \"fixed\" makes no automatic changes. \"manual\" lets an "
-       "operator change the level, even if the run starts as \"strong\". \"sentinel\" limits how far replicas may "
-       "drift from the owners' copies, and makes \"eventual\" the default level. On implicit feedback, \"auto\" keeps "
-       "the default layout and balances the load, at level \"eventual\" if that layout is replicated and at level "
-       "\"strong\" if it is partitioned. On ratings, it starts as \"bounded\" and follows measurements."},
+       "How the consistency level is chosen and guarded. With \"fixed\", a run at level \"strong\" stays there. "
+       "\"manual\" lets an operator change that level too. \"sentinel\" limits how long workers train without news "
+       "from each other, and makes \"eventual\" the default level. \"auto\" balances the load, at level \"eventual\", "
+       "or \"bounded\" if that level or replication.max_lag is set. It uses \"strong\" if all workers are on GPUs or "
+       "the mirrors do not fit in memory."},
       {"replication.placement", WordKey{replication.placement, {"ring", "leased"}},
        "How blocks of rows are assigned to workers. \"ring\" gives all workers equal shares, and \"leased\" moves "
-       "blocks from slow workers to fast ones."},
+       "blocks from slow workers to fast ones between epochs."},
       {"replication.sentinel.max_drift", RealKey{replication.sentinel.max_drift, kPositive},
-       "The largest allowed distance between a replica of a block and the owner's copy, relative to the norm of the "
-       "owner's copy."},
+       "If late rows move a worker's copies by more than this distance, relative to their norm, the sentinel makes all "
+       "workers meet at the end of the epoch."},
       {"replication.sentinel.within_ms", CountKey{replication.sentinel.within_ms, 10, kMostMilliseconds},
-       "How long a replica may exceed max_drift, in milliseconds. After this time, no step reads the replica until its "
-       "drift is within the bound again. Set this key to at least four round-trip times."},
-      {"replication.sentinel.max_loss_gap", RealKey{replication.sentinel.max_loss_gap, kPositive},
-       "The largest allowed relative increase in loss when a worker's replicas are used instead of the owners' copies. "
-       "The loss is measured on a fixed sample."},
-      {"replication.items.hot.rows", RealKey{replication.items.hot.rows, kUpToHalf},
-       "The fraction of the items that are hot. The hot items are the most popular ones, and their factors are "
-       "computed and sent first. If 0, no items are hot."},
-      {"replication.items.hot.max_lag", CountKey{replication.items.hot.max_lag, 0, 1'000'000},
-       "The staleness bound of the hot (most popular) items, in sweeps. It applies regardless of the consistency level "
-       "of the other items."},
-      {"replication.users.hot.rows", RealKey{replication.users.hot.rows, kUpToHalf},
-       "The fraction of the users that are hot. The hot users are the most active ones, and their factors are computed "
-       "and sent first. Not available with SGD."},
-      {"replication.users.hot.max_lag", CountKey{replication.users.hot.max_lag, 0, 1'000'000},
-       "The staleness bound of the hot (most active) users, in sweeps."},
+       "With the sentinel, a step starts only if every owner has confirmed its rows within this many milliseconds. Set "
+       "this key to at least four round-trip times."},
   };
 }
 
@@ -557,11 +541,11 @@ std::vector<Key> cluster_keys(ClusterConfig& cluster) {
        "resolves to, or loopback on a single machine. NCCL chooses its own interface, unless NCCL_SOCKET_IFNAME is "
        "set."},
       {"cluster.channel_port", CountKey{cluster.channel_port, 0, kMostPort},
-       "The first of a series of fixed ports. If this port is P and there are N workers, rank r listens for TLS "
-       "channels on port P + r, and for asynchronous messages on port P + N + r. If 0, the system chooses the ports."},
+       "The first of a series of fixed ports. If this port is P, rank r listens for TLS channels on port P + r. If 0, "
+       "the system chooses the ports."},
       {"cluster.channel_reached_at", TextKey{cluster.channel_reached_at},
-       "The HOST:PORT of a relay or forwarded port through which workers reach each other. With N workers, rank r is "
-       "reached at PORT + r for TLS channels, and at PORT + N + r for asynchronous messages."},
+       "The HOST:PORT of a relay or forwarded port through which workers reach each other. The TLS channels of rank r "
+       "are reached at PORT + r."},
       {"cluster.meet_limit_ms", CountKey{cluster.meet_limit_ms, 1, kMostMilliseconds},
        "How long workers wait for each other at the rendezvous, in milliseconds."},
       {"cluster.operation_limit_ms", CountKey{cluster.operation_limit_ms, 1, kMostMilliseconds},
@@ -618,7 +602,8 @@ std::vector<Key> evaluate_keys(EvaluateConfig& evaluate) {
        "The metrics to compute, such as [\"rmse\", \"recall@20\"]. The default is rmse and mae for ratings, and "
        "recall@20 and ndcg@20 for implicit feedback."},
       {"evaluate.every", CountKey{evaluate.every, 0, kMostEpochs},
-       "The number of epochs between evaluations. If 0, only the final model is evaluated."},
+       "The number of epochs between evaluations. If 0, only the final model is evaluated. An evaluation waits for all "
+       "workers, so by default the relaxed levels evaluate only epochs after which the workers meet anyway."},
       {"evaluate.sampled_users", CountKey{evaluate.sampled_users, 0, kMostCount},
        "During training, ranking metrics on the test set are estimated from about this many users. If 0, all users are "
        "evaluated."},

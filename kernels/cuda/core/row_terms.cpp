@@ -64,7 +64,7 @@ const RowTerms& row_terms(MemoryPool& pool, const Stream& stream, const RatingsB
 
 namespace {
 
-/// An asynchronous job keeps cutting its rows in new ways, so the cache starts over instead of growing.
+/// A caller may keep cutting its rows in new ways, so the cache starts over instead of growing.
 const DeviceRowPlan& cache_plan(MemoryPool& pool, const Stream& stream, const RatingsBuffer& ratings,
                                 const RowPlanKey& key, const RowPlan& plan) {
   constexpr std::uint64_t kMostPlansOfRow = 3;

@@ -1,4 +1,4 @@
-// Converts rows to and from the 16-bit format in which asynchronous workers send them. The format is that of
+// Converts rows to and from the 16-bit format in which the relaxed levels send them. The format is that of
 // compute/quantized_rows.cpp: an exponent, the factors as multiples of 2^(exponent - 15), and the bias.
 #include <vector>
 

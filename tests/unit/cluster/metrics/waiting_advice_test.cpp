@@ -34,15 +34,12 @@ class WaitingAdvice : public testing::Test {
 
 TEST_F(WaitingAdvice, NamesTheSlowWorker) {
   set_busy({0.33, 0.95, 0.3, 0.35});
-  for (const char* setting : {"replication.level=strong", "replication.level=bounded", "model.objective=explicit"})
-    EXPECT_THAT(advice({setting}), testing::MatchesRegex(R"(rank 1 was slow.* 67% .*control = "auto")"));
-  for (const char* setting : {"replication.control=auto", "replication.placement=leased", "compute.deterministic=true",
+  for (const char* setting : {"replication.level=strong", "replication.level=bounded", "model.objective=explicit",
                               "solver.momentum=0.2", "replication.collective=grams"})
+    EXPECT_THAT(advice({setting}), testing::MatchesRegex(R"(rank 1 was slow.* 67% .*control = "auto")"));
+  for (const char* setting : {"replication.control=auto", "replication.placement=leased", "compute.deterministic=true"})
     EXPECT_EQ(advice({setting}), "") << setting;
-  EXPECT_EQ(advice({"model.objective=explicit", "solver.accelerate=true"}), "");
-  job_.is_partitioned = true;
-  EXPECT_NE(advice(), "");
-  EXPECT_EQ(advice({"model.objective=explicit", "solver.kind=als"}), "");
+  EXPECT_NE(advice({"model.objective=explicit", "solver.accelerate=true"}), "");
 }
 
 TEST_F(WaitingAdvice, FindsAWorkerThatMissesDeadlinesByItsSpeed) {
@@ -56,7 +53,8 @@ TEST_F(WaitingAdvice, FindsAWorkerThatMissesDeadlinesByItsSpeed) {
 TEST_F(WaitingAdvice, NamesEightBitsIfAllWorkersWait) {
   set_busy({0.2, 0.25});
   EXPECT_THAT(advice(), testing::MatchesRegex(R"(.* 75% .*precision = "int8")"));
-  for (const char* setting : {"replication.precision=int8", "compute.deterministic=true", "model.objective=explicit"})
+  for (const char* setting : {"replication.precision=int8", "compute.deterministic=true", "model.objective=explicit",
+                              "replication.collective=grams"})
     EXPECT_EQ(advice({setting}), "") << setting;
   job_.can_send_changes = false;
   EXPECT_EQ(advice(), "");
