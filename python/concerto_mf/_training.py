@@ -115,7 +115,7 @@ def _train_by_command(request: Request, settings: dict[str, _engine.SettingValue
     for_workers = {key: value for key, value in settings.items() if key != "output.publish_if"}  # save() checks it.
     if threads := settings.get("compute.threads"):
         for_workers["compute.threads"] = max(1, int(str(threads)) // request.workers)
-    if request.callback is not None:  # Asynchronous consistency levels evaluate each epoch only on request.
+    if request.callback is not None:  # The relaxed consistency levels evaluate each epoch only on request.
         for_workers.setdefault("evaluate.every", 1)
     data = os.fspath(request.data) if isinstance(request.data, str) else space.path("interactions")
     start = str(settings.get("model.warm_start", ""))

@@ -72,7 +72,7 @@ def test_workers_train_the_model_of_one_process(objective, settings):
 
 @OBJECTIVES
 @pytest.mark.parametrize("consistency", ["bounded", "eventual"])
-def test_asynchronous_workers_keep_the_constraint(objective, consistency):
+def test_relaxed_workers_keep_the_constraint(objective, consistency):
     model = estimator(objective, workers=2, consistency=consistency, epochs=15).fit(stars())
     assert model.user_factors_.min() == 0 and model.item_factors_.min() == 0
     assert model.history_[-1]["loss"] < estimator(objective, epochs=1).fit(stars()).history_[-1]["loss"]

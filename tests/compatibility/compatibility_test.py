@@ -71,13 +71,21 @@ class CompatibilityTest(unittest.TestCase):
                 call = ["concerto", "train", "runs/explicit.toml", "--set", "data.train=absent", *words]
                 self.assertNotEqual(answers.refusal(PROGRAMS, call, folder), "")
 
+    def test_a_removed_key_is_refused_with_its_upgrade_step(self) -> None:
+        with stored.workspace() as folder:
+            for key in renamed.REMOVED_KEYS:
+                done = answers.run(PROGRAMS, ["concerto", "train", "runs/explicit.toml", "--set", f"{key}=0.1"], folder)
+                self.assertEqual(done.returncode, 2)
+                self.assertRegex(done.stderr, f"{key} has been removed, because .*; delete it")
+
     def test_reports_have_every_field(self) -> None:
         for release, folder in self.releases("reports"):
             for path in sorted((release / "reports").glob("*.json")):
                 with self.subTest(f"{release.name}: {path.stem}"):
                     kept = json.loads(path.read_bytes())
                     now = answers.report(PROGRAMS, renamed.current_call(kept["call"]), folder)
-                    self.assertEqual(answers.lacking(kept["report"], now), [])
+                    lacking = answers.lacking(kept["report"], now)
+                    self.assertEqual([place for place in lacking if not renamed.REMOVED_FIELDS.search(place)], [])
 
     def test_exit_status(self) -> None:
         with stored.workspace(RELEASES[0]) as folder:

@@ -191,6 +191,8 @@ def first_mismatch(programs: answers.Programs, recorded: list[list[Json]], folde
             answer = player.play(step)
             # The releases ended a stopped training with status 0 if it wrote the first model. The changelog says so.
             is_stopped = kept == {"status": 0} and "stop" in step and "the run did not finish" in player.errors
-            if problems := matching.mismatches({"status": 4} if is_stopped else kept, answer):
+            problems = [problem for problem in matching.mismatches({"status": 4} if is_stopped else kept, answer)
+                        if not renamed.REMOVED_FIELDS.search(problem.removesuffix(" is missing"))]
+            if problems:
                 return "\n".join([json.dumps(step), *problems, player.errors])
     return ""

@@ -28,11 +28,11 @@ class Read:
     values: bytes
 
 
-def read_states(folder, row_bytes, killed_file, is_collective):
+def read_states(folder, row_bytes, killed_file):
     """By table and row, oldest first.
 
-    By messages a state is promised once it is made. Under collectives it is when its epoch is complete, which is
-    before its rank writes items again after users.
+    A state is promised when its epoch is complete. Under strong, that is before its rank writes items again
+    after users.
     """
     states = collections.defaultdict(list)
     for file in folder.iterdir():
@@ -48,8 +48,7 @@ def read_states(folder, row_bytes, killed_file, is_collective):
                 of_epoch = []
             last_table = table
             for row in range(first, first + rows):
-                state = State(made, data[at:at + row_bytes], file.name == killed_file,
-                              math.inf if is_collective else made)
+                state = State(made, data[at:at + row_bytes], file.name == killed_file)
                 of_epoch.append(state)
                 states[table, row].append(state)
                 at += row_bytes

@@ -109,9 +109,9 @@ class Training:
         """Compare one GPU with two at the level `eventual`, where the factors pass through queues on the host."""
         self._generate(TWO_GPU_DATA, "implicit")
         job = self._against_one_gpu("implicit als", IMPLICIT_ALS, {"replication.level": "eventual"}, ORDER_TOLERANCE)
-        sent = job["replication"]["bytes_by_kind"]["put"]
+        sent = sum(job["replication"]["bytes_by_kind"][kind] for kind in ("rows", "sums"))
         findings = self.step.notes if sent else self.step.problems
-        findings.append(f"the queues carried {sent} bytes of factors")
+        findings.append(f"the queues carried {sent} bytes of factors and sums")
 
     def _against_cpu(self, shape: Sequence[int]) -> None:
         self._generate(shape, "implicit")

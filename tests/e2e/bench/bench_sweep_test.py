@@ -252,7 +252,7 @@ class BenchSweepTest(ProgramTest):
                          [{"from_seconds": 0.02, "ranks": 1, "factor": 2, "share": 1, "first_rank": None}])
         self.assertEqual(case["limits"][0], {"level": "auto", "against": "best-fixed", "at_most": 1000})
         strong, _, auto = case["levels"]
-        self.assertEqual((strong["control"], auto["control"], auto["items"]["level"]), ("fixed", "auto", "bounded"))
+        self.assertEqual((strong["control"], auto["control"], auto["items"]["level"]), ("fixed", "auto", "eventual"))
         runs = self.scratch / "tiny.bench/runs/changing"
         self.assertTrue((runs / "pace/report.json").exists())
         report = json.loads((runs / "auto-0/report.json").read_text())

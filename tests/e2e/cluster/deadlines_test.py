@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Implicit feedback at the relaxed levels, with workers that are slow, stand still, die and join."""
+"""The relaxed levels with workers that are slow, stand still, die and join."""
 import json
 import math
 import signal
@@ -16,6 +16,11 @@ data = {train = "clicks/train.txt", test = "clicks/test.txt"}
 model = {objective = "implicit", rank = 16}
 compute = {backend = "cpu", threads = 1}
 evaluate = {every = 0}
+output = {model = "out/model", report = "report.json"}
+"""
+RATINGS = """
+data = {train = "text/train.txt", test = "text/test.txt"}
+compute = {backend = "cpu", threads = 1}
 output = {model = "out/model", report = "report.json"}
 """
 EVENTUAL = "replication.level=eventual"
@@ -81,12 +86,11 @@ class DeadlinesTest(ElasticJobsTest):
         while (before := job.await_epoch()) < 20:
             pass
         self.signal_rank(1, signal.SIGSTOP)
-        while job.await_epoch() < 2 * before:
-            pass
+        time.sleep(1)
         self.signal_rank(0, signal.SIGTERM)
         self.signal_rank(1, signal.SIGCONT)
         job.await_end(4)
-        self.assertGreater(self.read_json("report.json")["final"]["kept_epoch"], before / 2)
+        self.assertGreaterEqual(self.read_json("report.json")["final"]["kept_epoch"], before)
 
     def train_with_a_pause(self, *settings):
         job = self.start_job(2, EVENTUAL, "emulation.pace=20", *settings)
@@ -146,6 +150,23 @@ class DeadlinesTest(ElasticJobsTest):
                 job.await_end(0)
                 self.assert_as_good(alone)
 
+    def test_a_partitioned_job_with_wide_rows_survives_a_kill(self):
+        self.call(PROGRAM, "synth", "--implicit", "--rank", 8, "--users", 12000, "--items", 1000, "--entries", 60000,
+                  "--zipf", 1.2, "--test-share", 0.2, "--out", "clicks")
+        settings = ("model.rank=32", "solver.epochs=30", "solver.tolerance=0")
+        alone = self.report_of(1, *settings)
+        for level in variants("eventual", long=["bounded"]):
+            with self.subTest(level):
+                job = self.start_job(3, *settings, f"replication.level={level}", *SLOW, "emulation.pace=4",
+                                     options=("--min-ranks", 2, "--max-restarts", 0))
+                job.await_line(r"partitioned.* with more than [1-9]\d* interactions are solved from sums")
+                job.await_line("epoch 3/")
+                self.signal_rank(1)
+                job.await_line("training continues with 2 workers")
+                job.await_end(0)
+                self.assert_as_good(alone)
+                self.assertGreater(self.read_json("report.json")["replication"]["lag"]["max"], 0)
+
     def test_a_job_resumes_from_any_checkpoint_with_prepared_data(self):
         self.call(PROGRAM, "prepare", "clicks/train.txt", "--objective", "implicit", "--split", 0.1,
                   "--out", "prepared")
@@ -158,6 +179,27 @@ class DeadlinesTest(ElasticJobsTest):
             checkpoint.rename(self.scratch / checkpoint.name)
         self.assertIn(" of 15 epochs", self.train(3, *settings, "--resume"))
         self.assert_as_good(first)
+
+
+class RatingsTest(ElasticJobsTest):
+    def rmse(self):
+        return self.read_json("report.json")["final"]["metrics"]["rmse"]
+
+    def test_a_paused_worker_does_not_spoil_the_model(self):
+        self.call(PROGRAM, "synth", "--users", 3000, "--items", 1000, "--entries", 200000, "--out", "text")
+        (self.scratch / "run.toml").write_text(RATINGS)
+        for solver in ("solver.kind=als", "solver.kind=sgd"):
+            with self.subTest(solver):
+                self.train(3, solver)
+                strong = self.rmse()
+                job = self.start_job(3, solver, EVENTUAL, "emulation.pace=2", "cluster.dead_after_ms=600000")
+                job.await_epoch()
+                self.signal_rank(1, signal.SIGSTOP)
+                time.sleep(1.5)
+                self.signal_rank(1, signal.SIGCONT)
+                job.await_end(0)
+                self.assertLess(self.rmse(), 1.005 * strong)
+                self.assertGreater(self.read_json("report.json")["replication"]["lag"]["max"], 0)
 
 
 if __name__ == "__main__":

@@ -55,11 +55,11 @@ class GpuDefaultsTest(SimulatedJobs):
                     self.assertAlmostEqual(self.read("report.json")["final"]["metrics"][name],
                                            self.read("cpu.json")["final"]["metrics"][name], delta=1e-6, msg=name)
 
-    def test_deltas_and_priors_of_asynchronous_workers_give_the_loss_of_cpus(self):
+    def test_parts_and_priors_of_relaxed_workers_give_the_loss_of_cpus(self):
         self.make_data()
         for settings in variants((*SGD[:1], "model.biases=true"), long=[(*IMPLICIT, *self.make_features())]):
             with self.subTest(settings=settings):
-                settings = (*TESTED, *settings, "replication.control=manual", "solver.epochs=6")
+                settings = (*TESTED, *settings, "replication.level=bounded", "replication.max_lag=0", "solver.epochs=6")
                 on_cpus = self.train(2, *settings, "compute.backend=cpu")[1]
                 self.assertAlmostEqual(self.train(2, *settings)[1] / on_cpus, 1, delta=0.03)
 

@@ -78,7 +78,7 @@ class GpuFallbackTest(LaunchingTest):
         self.assertEqual(finished.returncode, 2, finished.stderr)
         self.assertRegex(finished.stderr, "compute.deterministic: " + named)
 
-    def test_asynchronous_training_does_not_claim_to_use_nccl(self):
+    def test_a_relaxed_job_does_not_claim_to_use_nccl(self):
         finished = self.train("replication.level=eventual")
         self.assertEqual(finished.returncode, 0, finished.stderr)
         self.assertIn("communicating over TCP (not NCCL: ", finished.stderr)

@@ -70,11 +70,10 @@ class JobLevelTest(ElasticJobsTest):
         setting, _ = self.set_level(job, "bounded", "--table", "users", "--max-lag", 5)
         self.assertEqual(setting, "items eventual, users bounded (max_lag 5)")
         status = self.status()
-        self.assertEqual(status["users"], {"level": "bounded", "max_lag": 5, "steps": 16})
+        self.assertEqual(status["users"], {"level": "bounded", "max_lag": 5})
         self.assertEqual((status["control"], status["placement"], len(status["changes"])), ("fixed", "ring", 2))
         self.assertIn(f"level      {setting}\n", self.control("status").stdout)
-        self.assertIn("items are eventual and users are strong",
-                      self.control("level", "strong", "--table", "users").stdout)
+        self.assertEqual(self.set_level(job, "strong", "--table", "users")[0], "items eventual, users strong")
         self.set_level(job, "bounded", "--table", "users")
         self.assertIn('replication.control = "auto"', self.control("level", "auto", status=2).stderr)
         replication = self.stop_for_report(job)["replication"]
@@ -104,11 +103,11 @@ class JobLevelTest(ElasticJobsTest):
         self.assertEqual([one["change"] for one in report["membership"]["changes"]], ["lost", "joined", "rolled_back"])
 
     def test_an_operator_holds_the_dial_of_an_automatic_run_until_it_is_given_back(self):
-        job = self.start_training(2, *PACED, "replication.control=auto", "emulation.slow_ranks=1",
+        job = self.start_training(2, *PACED, "replication.control=auto", "solver.kind=sgd", "emulation.slow_ranks=1",
                                   "emulation.slow_factor=3")
         self.set_level(job, "strong")
         self.assertIn("held by an operator", self.control("status").stdout)
-        self.assertEqual(self.set_level(job, "auto")[0], "strong")
+        self.assertEqual(self.set_level(job, "auto")[0], "eventual")
         self.assertFalse(self.status()["set_by_operator"])
         changes = self.stop_for_report(job)["replication"]["changes"]
         self.assertIn("operator operator", " ".join(one["by"] for one in changes))
@@ -126,9 +125,7 @@ class JobLevelTest(ElasticJobsTest):
         self.assertEqual(self.stop_for_report(job)["replication"]["final_level"], "eventual")
 
     def test_a_run_whose_level_cannot_change_says_how_to_start_one(self):
-        in_turn = (*PACED, "replication.placement=leased", "solver.kind=sgd")
-        for ranks, settings, remedy in ((2, PACED, 'replication.control = "manual"'), (1, MANUAL, "two or more"),
-                                        (3, in_turn, "take turns updating items")):
+        for ranks, settings, remedy in ((2, PACED, 'replication.control = "manual"'), (1, MANUAL, "two or more")):
             job = self.start_training(ranks, *settings, f"output.model=of-{ranks}", options=("--max-ranks", 3))
             self.assertIn(remedy, self.control("level", "eventual", status=2).stderr)
             self.assertEqual(self.status()["level"], "strong")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""With placement = "leased" work goes from a slow rank to the others, and SGD's ranks write items in turn."""
+"""With placement = "leased" work goes from a slow rank to the others."""
 import shutil
 import signal
 import unittest
@@ -17,7 +17,7 @@ class LeasesTest(ElasticJobsTest):
         return factors
 
     def test_blocks_move_and_the_factors_are_those_of_one_process(self):
-        exact = ("solver.kind=als", "solver.inner=cholesky", "model.rank=24")
+        exact = ("solver.kind=als", "solver.inner=cholesky", "model.rank=24", "replication.collective=factors")
         # How soon a busy machine lets speeds be told apart is not known.
         for epochs in (6, 24, 96, 384):
             said = self.train(3, *LEASED, *exact, f"solver.epochs={epochs}")
@@ -32,7 +32,7 @@ class LeasesTest(ElasticJobsTest):
         self.train(0, *exact, f"solver.epochs={epochs}")
         self.assertTrue(factors == self.take_factors())
 
-    def test_sgd_in_turns_does_not_depend_on_who_is_slow(self):
+    def test_sgd_does_not_depend_on_who_is_slow(self):
         strong = (*SGD, "replication.control=manual", "solver.epochs=4")
         self.train(3, *strong)
         factors = self.take_factors()
@@ -45,7 +45,8 @@ class LeasesTest(ElasticJobsTest):
         moved_in = job.await_epoch()
         while job.await_epoch() < moved_in + 25:
             pass
-        self.assertNotIn("training continues", job.stop())
+        self.assertNotIn("no worker had the latest state", job.stop())
+        self.assertEqual(self.read_json("report.json")["membership"]["changes"], [])
         losses = [epoch["loss"] for epoch in self.read_json("report.json")["epochs"] if epoch["loss"]]
         self.assertLess(losses[-1], 1.05 * max(losses[-6:-1]), "the last one is measured on the model")
 

@@ -82,21 +82,18 @@ class LevelsTest(LaunchingTest):
             strong = self.report()["final"]["metrics"]["rmse"]
             for level, ranks, options in (("bounded", 2, ("--set", "replication.max_lag=1")), ("eventual", 3, ())):
                 with self.subTest(kind=kind, level=level):
-                    # So many epochs that a rank which began late or was held up has trained enough too.
-                    finished = self.train(ranks, kind, level, epochs=60, options=options)
+                    finished = self.train(ranks, kind, level, options=options)
                     self.assertEqual(finished.returncode, 0, finished.stderr)
                     report = self.report()
                     replication = report["replication"]
                     self.assertEqual(replication["level"], level)
-                    self.assertEqual(replication["schedule"], "asynchronous")
-                    # On data as small as these it is felt that ranks add to one item at once, and how they happen to run.
-                    allowed = 1.4 if kind == "sgd" else 1.1
-                    self.assertLess(report["final"]["metrics"]["rmse"], allowed * strong)
+                    self.assertEqual(replication["schedule"], "rotating" if kind == "sgd" else "alternating")
+                    self.assertLess(report["final"]["metrics"]["rmse"], 1.05 * strong)
                     self.assertAlmostEqual(self.rmse_of_the_written_model(), report["final"]["metrics"]["rmse"],
                                            delta=2e-4)
-                    self.check_promises(replication, ranks, kind, level)
+                    self.check_promises(replication, ranks, level)
 
-    def check_promises(self, replication, ranks, kind, level):
+    def check_promises(self, replication, ranks, level):
         # Every step's reads are counted, and none lags by more than is promised.
         lag = replication["lag"]
         self.assertGreater(sum(lag["histogram"]), 0)
@@ -105,25 +102,20 @@ class LevelsTest(LaunchingTest):
         self.assertEqual((len(lag["at_most"]), lag["at_most"][-1]), (lag["max"] + 1, 1.0))
         if level == "bounded":
             self.assertLessEqual(lag["max"], 1)
-        else:
-            self.assertEqual(replication["blocked_seconds"], [0.0] * ranks)
         self.assertEqual(len(replication["blocked_seconds"]), ranks)
         self.assertEqual(len(replication["compute_seconds_of_ranks"]), ranks)
         self.assertIn(replication["compute_seconds"], replication["compute_seconds_of_ranks"])
         sent = replication["bytes_by_kind"]
-        self.assertGreater(sent["put"], 0)
-        self.assertEqual(sent["delta"] > 0, kind == "sgd")
-        self.assertEqual(sent["fence"], 0)
+        self.assertEqual(sorted(sent), ["rows", "status", "sums"])
+        self.assertGreater(min(sent["rows"], sent["status"]), 0)
         self.assertGreater(sum(sent.values()), replication["bytes_sent"][0])
         visibility = replication["visibility_ms"]
         self.assertGreater(visibility["samples"], 0)
         self.assertLess(0.0, visibility["p50"])
         self.assertLessEqual(visibility["p50"], visibility["p99"])
-        # A short run may be over before its first sample.
         for seconds, index in replication["consistency_index"]:
-            self.assertGreater(seconds, 0.0)
+            self.assertGreaterEqual(seconds, 0.0)
             self.assertTrue(0.0 <= index <= 1.0, index)
-        self.assertEqual(replication["consistency_skew_ms"] is None, not replication["consistency_index"])
 
     def test_consistency_is_sampled_where_it_is_asked_for(self):
         sampled = []
@@ -131,7 +123,7 @@ class LevelsTest(LaunchingTest):
             finished = self.train(3, "als", "eventual", epochs=sized(60, long=400), options=options)
             self.assertEqual(finished.returncode, 0, finished.stderr)
             replication = self.report()["replication"]
-            self.check_promises(replication, 3, "als", "eventual")
+            self.check_promises(replication, 3, "eventual")
             sampled.append([index for _, index in replication["consistency_index"]])
         self.assertEqual(sampled[0], [])
         self.assertTrue(0 < len(sampled[1]) <= 256, len(sampled[1]))
@@ -139,17 +131,18 @@ class LevelsTest(LaunchingTest):
         self.assertEqual(times, sorted(times))
 
     def test_a_table_may_have_a_level_of_its_own(self):
-        # Where items are strong, so is every step; where they are bounded, so are the steps that read them.
-        for options, most in ((("replication.items.level=strong",), 0),
+        slow = ("emulation.pace=3", "emulation.slow_ranks=1", "emulation.slow_factor=6")
+        for options, most in ((("replication.items.level=strong", "replication.users.level=bounded",
+                                "replication.users.max_lag=0"), 0),
                               (("replication.items.level=bounded", "replication.items.max_lag=1",
                                 "replication.users.level=bounded", "replication.users.max_lag=0"), 1)):
             with self.subTest(options=options):
-                settings = [word for option in options for word in ("--set", option)]
+                settings = [word for option in (*options, *slow) for word in ("--set", option)]
                 finished = self.train(3, "als", "eventual", options=settings)
                 self.assertEqual(finished.returncode, 0, finished.stderr)
                 replication = self.report()["replication"]
                 self.assertGreater(sum(replication["lag"]["histogram"]), 0)
-                self.assertLessEqual(replication["lag"]["max"], most)
+                self.assertEqual(replication["lag"]["max"], most)
 
     def test_a_single_rank_has_nobody_to_wait_for(self):
         finished = self.train(1, "als", "eventual")
@@ -221,47 +214,48 @@ class LevelsTest(LaunchingTest):
         self.fail("no free ports")
 
     def start_unreached(self, level, ranks=2, *options):
-        """Ranks that meet, but cannot connect for messages: where these are said to be reached, nobody listens."""
+        """Ranks that meet, but cannot connect: where they are said to be reached, nobody listens."""
         port = self.take_ports(ranks)
         (self.scratch / "run.toml").write_text(CONFIG.format(kind="als", epochs=100000))
         process = self.start("--nproc-per-node", ranks, "--", PROGRAM, "train", "run.toml", "--set",
-                             f"replication.level={level}", "--set",
-                             f"cluster.channel_reached_at=127.0.0.1:{port - ranks}", *options)
+                             f"replication.level={level}", "--set", "cluster.collectives=channel", "--set",
+                             f"cluster.channel_reached_at=127.0.0.1:{port}", *options)
         return process, f"127.0.0.1:{port}"
 
-    def test_ranks_that_cannot_connect_for_messages_say_so_at_their_limit(self):
-        for level in ("bounded", "eventual"):
-            with self.subTest(level=level):
-                process, address = self.start_unreached(level, 2, "--set", "cluster.meet_limit_ms=3000")
-                _, err = process.communicate(timeout=SECONDS)
-                self.assertEqual(process.returncode, 1, err)
-                self.assertRegex(err, rf"rank 1 could not connect to rank 0 at {address} within 3.0 s: "
-                                      "Connection refused")
-                self.assertFalse((self.scratch / "model").exists())
+    def test_ranks_that_cannot_connect_say_so_at_their_limit(self):
+        process, address = self.start_unreached("eventual", 2, "--set", "cluster.meet_limit_ms=3000")
+        _, err = process.communicate(timeout=SECONDS)
+        self.assertEqual(process.returncode, 1, err)
+        self.assertRegex(err, rf"rank 1.*cannot connect to rank 0: {address}: Connection refused")
+        self.assertFalse((self.scratch / "model").exists())
 
     def test_a_stop_before_ranks_are_connected_ends_at_once_and_keeps_nothing(self):
         # The workers would try for an hour, so only the signal can end them.
         process, _ = self.start_unreached("bounded", 3, "--set", "cluster.meet_limit_ms=3600000")
         for line in process.stderr:
-            if "completed the rendezvous" in line:
+            if "running on" in line:
                 break
         time.sleep(0.5)
         process.send_signal(signal.SIGINT)
         _, err = process.communicate(timeout=SECONDS)
-        self.assertNotRegex(err, "could not connect|killing all workers")
+        self.assertNotRegex(err, "cannot connect|killing all workers")
         self.assertEqual(process.returncode, 130, err)
-        self.assertIn("stopped before all workers were connected; nothing was saved", err)
+        self.assertIn("stopped before the rendezvous was complete; nothing was saved", err)
         self.assertFalse((self.scratch / "model").exists())
 
+    def test_momentum_and_sums_reach_the_error_of_strong(self):
+        for setting in variants("replication.collective=grams", long=["solver.momentum=0.3"]):
+            errors = []
+            for level in ("strong", "eventual"):
+                finished = self.train(2, "als", level, options=("--set", setting))
+                self.assertEqual(finished.returncode, 0, finished.stderr)
+                errors.append(self.report()["final"]["metrics"]["rmse"])
+            self.assertLess(errors[1], 1.05 * errors[0], setting)
+
     def test_what_needs_strong_says_so(self):
-        for options, message in (
-            (("--set", "compute.deterministic=true"), "depends on timing"),
-            (("--set", "solver.momentum=0.3"), 'solver.momentum needs replication.level = "strong"'),
-            (("--set", "replication.collective=grams"), "needs replication.level"),
-        ):
-            finished = self.train(2, "als", "eventual", options=options)
-            self.assertEqual(finished.returncode, 2, finished.stderr)
-            self.assertIn(message, finished.stdout + finished.stderr)
+        finished = self.train(2, "als", "eventual", options=("--set", "compute.deterministic=true"))
+        self.assertEqual(finished.returncode, 2, finished.stderr)
+        self.assertIn("depends on timing", finished.stdout + finished.stderr)
         finished = self.train(2, "als", "eventual", options=("--set", "replication.max_lag=3"))
         self.assertEqual(finished.returncode, 2)
         self.assertIn('replication.max_lag needs replication.level = "bounded"', finished.stdout + finished.stderr)

@@ -75,9 +75,8 @@ class MonitoringTest(ElasticJobsTest):
                 self.assertEqual([one["rank"] for one in history["timelines"]], [0, 1, 2])
                 self.assertEqual(history["stage"], "stopped")
                 self.assertIn(level, history["levels"][0][1])
-                # Asynchronous training goes on after its last evaluated epoch.
                 self.assertAlmostEqual(history["curve"][-1]["loss"] / self.read_json("report.json")["final"]["loss"], 1,
-                                       delta=1e-6 if level == "strong" else 0.5)
+                                       delta=1e-6)
 
     def test_a_restart_and_a_change_of_level_are_shown(self):
         job = self.start_job(2, "emulation.pace=20", "replication.control=manual", "output.checkpoints=snaps",

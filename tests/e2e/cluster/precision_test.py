@@ -58,7 +58,7 @@ class PrecisionTest(ElasticJobsTest):
         exact_loss, exact = self.measure(2, *REPLICATED, "solver.epochs=20")
         for setting in ("level=bounded", "level=eventual", "placement=leased"):
             with self.subTest(setting=setting):
-                loss, rounded = self.measure(2, INT8, f"replication.{setting}", "solver.epochs=20")
+                loss, rounded = self.measure(2, *REPLICATED, INT8, f"replication.{setting}", "solver.epochs=20")
                 self.assertAlmostEqual(loss / exact_loss, 1, delta=0.05)
                 self.assertLess(sum(rounded["bytes_sent"]), 0.75 * sum(exact["bytes_sent"]))
 
@@ -135,10 +135,10 @@ class PrecisionTest(ElasticJobsTest):
         self.fail("no free ports")
 
     def thin_link(self):
-        """Returns the settings that connect two workers, with two ports each, through a relay of 2 Mbit/s."""
-        port = self.reserve_ports(8)
-        reached_at = port + 4
-        routes = [f"127.0.0.1:{reached_at + k}=127.0.0.1:{port + k}" for k in range(4)]
+        """Returns the settings that connect two workers through a relay of 2 Mbit/s."""
+        port = self.reserve_ports(4)
+        reached_at = port + 2
+        routes = [f"127.0.0.1:{reached_at + k}=127.0.0.1:{port + k}" for k in range(2)]
         relay = subprocess.Popen([pathlib.Path(PROGRAM).with_name("relay"), *routes], stdin=subprocess.PIPE,
                                  stdout=subprocess.PIPE, text=True)
         self.addCleanup(relay.communicate, timeout=SECONDS)

@@ -52,6 +52,8 @@ BAD_SETTINGS = [
     ("unknown precision", {"compute": {"gather": "fp16"}}, ["compute.gather", "fp16", "bf16", "fp32"]),
     ("unknown level", {"replication": {"level": "lazy"}}, ["replication.level", "strong", "bounded", "eventual"]),
     ("a bound of another level", {"replication": {"max_lag": 7}}, ["replication.max_lag", "bounded"]),
+    ("removed hot rows", {"replication.items.hot": {"rows": 0.1}}, ["replication.items.hot", "has been removed"]),
+    ("a removed limit", {"replication.sentinel": {"max_loss_gap": 0.1}}, ["max_loss_gap", "has been removed"]),
     ("a later key", {"replication": {"block_rows": 2}}, ["replication.block_rows"]),
     ("too little memory", {"compute": {"memory_limit_bytes": 1000000}}, ["memory"]),
 ]

@@ -23,9 +23,9 @@ VALUES = {"model.regularization": 0.02, "model.regularization_exponent": 0.5, "m
           "solver.kind": "subspace", "solver.inner": "cholesky", "solver.cg_steps": 1, "solver.cg_tolerance": 0.5,
           "solver.momentum": 0.3, "solver.accelerate": "true", "solver.slice": 2, "solver.learning_rate": 0.01,
           "solver.tolerance": 0.5,
-          "solver.decay": 0.5, "solver.value_scale": 3, "solver.negatives": 32, "replication.users.hot.rows": 0.01}
+          "solver.decay": 0.5, "solver.value_scale": 3, "solver.negatives": 32}
 NEEDS = {"model.confidence": ["model.alpha=2"], "model.feature_strength": ["data.item_features=items.csv"],
-         "replication.users.hot.rows": ["replication.level=bounded"], "solver.tolerance": ["solver.epochs=8"]}
+         "solver.tolerance": ["solver.epochs=8"]}
 JOBS = {"replicated": ["replication.layout=replicated"], "partitioned": ["replication.layout=partitioned"],
         "leased": ["replication.layout=partitioned", "replication.placement=leased", "evaluate.final_users=50"],
         "bounded": ["replication.level=bounded", "replication.max_lag=1"],
@@ -114,8 +114,8 @@ class CombinationsTest(ProgramTest):
                     manifest = json.loads((self.scratch / "m/manifest.json").read_text())
                     self.assertEqual(manifest["trained"]["entries"],
                                      alone["data"]["train_entries"] + alone["data"]["validation_entries"])
-                    # The loss includes the priors. Ratings have no deadlines, so a slow worker trains fewer sweeps.
-                    if name == "ALS with features" or (name == "ratings with features" and job != "deadlines"):
+                    # The loss includes the priors.
+                    if name in ("ALS with features", "ratings with features"):
                         self.assertAlmostEqual(self.report()["final"]["loss"] / alone["final"]["loss"], 1, delta=0.02)
 
     @unittest.skipUnless(os.path.isfile(f"{PROGRAM}-emulated"), "this build has no program with the GPU emulator")
@@ -147,10 +147,10 @@ class CombinationsTest(ProgramTest):
         self.assertLess(max(abs(one - other) for one, other in zip(*scores, strict=True)), 0.05)
 
     def test_the_automatic_level_begins_with_the_iteration_of_one_process(self):
-        self.train(*CLICKS, "solver.epochs=3")
+        self.train(*CLICKS, "solver.epochs=2")
         alone = self.report()["final"]["loss"]
-        self.train(*CLICKS, "solver.epochs=3", "replication.control=auto", *JOBS["partitioned"])
-        self.assertEqual(self.report()["replication"]["level"], "strong")
+        self.train(*CLICKS, "solver.epochs=2", "replication.control=auto", *JOBS["partitioned"])
+        self.assertEqual(self.report()["replication"]["level"], "eventual")
         self.assertAlmostEqual(self.report()["final"]["loss"] / alone, 1, delta=1e-3)
 
     def test_synchronous_jobs_converge_in_the_epoch_of_one_process(self):
@@ -161,15 +161,13 @@ class CombinationsTest(ProgramTest):
             self.assertTrue(alone["final"]["converged"])
             for other in ("replication.collective=factors", "replication.collective=grams", *JOBS["partitioned"],
                           "compute.backend=reference", "replication.control=manual"):
-                if other.endswith("manual") and "solver.inner=pcg" in kind:  # Ratings have no deadlines.
-                    continue
                 with self.subTest(kind=kind, other=other):
                     self.train(*kind, "solver.tolerance=0.01", other)
                     self.assertEqual(len(self.report()["epochs"]), len(alone["epochs"]))
                     for ours, expected in zip(self.report()["epochs"], alone["epochs"], strict=True):
                         self.assertAlmostEqual(ours["loss"] / expected["loss"], 1, delta=1e-4)
-        said = self.train(*JOBS["bounded"], "solver.inner=pcg", "solver.tolerance=0.01")
-        self.assertIn("solver.tolerance has no effect", said)
+        self.train(*JOBS["bounded"], "solver.inner=pcg", "solver.tolerance=0.01")
+        self.assertTrue(self.report()["final"]["converged"])
         self.assert_sound([])
 
     def test_fold_in_explanations_updates_and_removal_agree(self):

@@ -300,8 +300,7 @@ class AutoTest(ShopTest):
         reports = [self.train(*options, "--set", f"replication.{setting}", workers=2)
                    for setting in ("layout=partitioned", "level=bounded")]
         for report in [*reports, self.train(*options, *checkpoints, "--resume")]:
-            start = {"init_stddev": None}  # Asynchronous jobs have another iteration.
-            self.assertEqual(report["config"]["model"] | start, alone["config"]["model"] | start)
+            self.assertEqual(report["config"]["model"], alone["config"]["model"])
             self.assert_close(report["final"]["metrics"], alone["final"]["metrics"], 0.02)
         self.assertNotIn("comparing settings", self.said)
 

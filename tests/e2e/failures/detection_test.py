@@ -193,15 +193,16 @@ class JoinerOfAnotherMachineTest(RanksByHand):
         return founder, self.start_rank(1, 2, *settings, within=self.machines.within(1), JOINS=1)
 
     def test_collectives_leave_the_loopback_for_it(self):
-        founder, joiner = self.start_both()
+        self.admit()
+
+    def test_so_does_a_relaxed_job(self):
+        self.admit("replication.level=eventual")
+
+    def admit(self, *settings):
+        founder, joiner = self.start_both(*settings)
         founder.await_line("training continues with 2 workers")
         founder.stop()
         joiner.await_end(0)
-
-    def test_replicas_on_the_loopback_name_the_setting(self):
-        founder, joiner = self.start_both("replication.level=eventual")
-        self.assertIn("cluster.network_interface: rank 1 on", joiner.await_end(2))
-        self.assertNotIn("has joined", founder.stop())
 
     def test_one_that_a_firewall_bars_is_never_a_member(self):
         self.machines.open_only("2379")

@@ -13,10 +13,9 @@ class FirewallTest(TwoMachineTest):
         return job
 
     def test_ranks_need_no_more_ports_than_the_manual_says(self):
-        for setting, each in (("security.trusted_fabric=true", 1), ("cluster.collectives=auto", 1),
-                              ("replication.level=eventual", 2)):
+        ports = "29400-29402"  # one for the launcher, and one for each worker
+        for setting in ("security.trusted_fabric=true", "cluster.collectives=auto", "replication.level=eventual"):
             with self.subTest(setting):
-                ports = f"29400-{29400 + 2 * each}"  # and the launcher's
                 self.behind_firewall(ports).start(setting, f"cluster.ports={ports}", ranks=2).expect_end(0)
 
     def test_too_few_ports(self):
@@ -29,8 +28,7 @@ class FirewallTest(TwoMachineTest):
                  ("29400", [ranged, "security.trusted_fabric=true"],
                   r"29499: no answer; all ports in cluster.ports \(29400-29499\)"),
                  ("29400", [ranged], "29499: no answer; all ports in"),
-                 ("29400, 29499", [ranged, "replication.level=bounded"],
-                  "29498 within .*; all ports in"))
+                 ("29400", [ranged, "replication.level=bounded"], "29499: no answer; all ports in"))
         jobs = [(self.behind_firewall(ports).start(*settings), rest) for ports, settings, rest in cases]
         for job, rest in jobs:
             job.expect_end(1, rf"rank 1 on \S+ could not connect to rank 0 on \S+ at 198\.18\.77\.1:{rest}")

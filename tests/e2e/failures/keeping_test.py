@@ -57,9 +57,7 @@ class KeepingTest(TrainingJobsTest):
         bounded = self.lose(0, "replication.level=bounded", "solver.kind=sgd")
         self.await_kept(bounded, "out/model.partial")
         self.assertLess(self.rmse("out/model.partial"), 1.1 * self.rmse("whole"))
-        # Only a snapshot tells that the slowest rank has come so far.
-        eventual = self.lose(1, "replication.level=eventual", "output.checkpoints=snaps", "output.checkpoint_every=20",
-                             after="is written")
+        eventual = self.lose(1, "replication.level=eventual")
         self.await_kept(eventual, "out/model.partial")
         self.assertLess(self.rmse("out/model.partial"), 1.1 * self.rmse("whole"))
 

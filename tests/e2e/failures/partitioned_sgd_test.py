@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Asynchronous SGD with partitioned users: early losses, and survivors that have no memory for a lost share."""
+"""Relaxed SGD with partitioned users: early losses, and survivors that have no memory for a lost share."""
+import json
 import shutil
 import signal
 import unittest
@@ -16,6 +17,7 @@ BOUNDED = (*SGD, "replication.level=bounded", "replication.max_lag=1")
 STUCK = ("emulation.pace=40", "emulation.slow_ranks=1", "emulation.slow_factor=1000000")
 NO_RESTARTS = ("--max-restarts", 0, "--min-ranks", 1)
 GATED = 'until [ $CONCERTO_INCARNATION = 1 ] || [ -e go.$CONCERTO_RANK ]; do sleep 0.05; done; exec "$@"'
+NO_COPY = "no worker had the latest state of some blocks"
 WAITING = "the model needs the memory of 3 workers, and only (2 remain|1 remains); waiting"
 
 
@@ -36,10 +38,10 @@ class EarlyLossTest(PartitionedSgdTest):
         self.use_tall_data(2000, 60000)  # enough blocks that some go to a worker without their replica
         settings = (*SGD, "output.checkpoints=snaps", "output.checkpoint_every=1", "output.checkpoint_keep=1000",
                     *settings)
-        # The others wait after one sweep, when the initial values still count as a current copy.
-        job = self.start_job(4, *settings, *STUCK, "replication.level=bounded", "replication.max_lag=0",
-                             options=NO_RESTARTS)
-        job.await_epoch()
+        job = self.start_job(4, *settings, *STUCK, "replication.level=bounded", options=NO_RESTARTS)
+        job.await_line("the job uses level bounded")
+        while json.loads(self.control("status", "--json").stdout)["stage"] != "training":
+            pass
         self.signal_rank(3)
         job.await_line("training continues with 3 workers")
         while not any(self.scratch.glob("snaps/0*-epoch-*")):
@@ -54,11 +56,11 @@ class EarlyLossTest(PartitionedSgdTest):
         return said
 
     def test_unpublished_users_come_from_their_replica(self):
-        self.assertNotIn("all replicas of", self.lose_a_worker_before_it_publishes())
+        self.assertNotIn(NO_COPY, self.lose_a_worker_before_it_publishes())
 
     def test_unpublished_users_without_a_replica_are_recomputed(self):
         said = self.lose_a_worker_before_it_publishes("replication.replicas=1")
-        self.assertRegex(said, r"all replicas of (\d+) of the blocks of users were lost: 0 restored .*, \1 recomputed")
+        self.assertRegex(said, NO_COPY + r": [1-9]\d* recomputed, 0 restored")
 
 
 class EpochCountTest(PartitionedSgdTest):
@@ -100,7 +102,7 @@ class TooFewWorkersTest(PartitionedSgdTest):
             while job.await_epoch() < epoch + 3:
                 pass
             if len(ranks) == 1:
-                self.assertNotIn("all replicas of", "".join(job.lines))
+                self.assertNotIn(NO_COPY, "".join(job.lines))
         self.assertNotRegex(job.stop(), "training continues with [12] worker")
         self.assertEqual(self.read_json("report.json")["membership"]["ranks_lost"], 3)
         self.assertEqual(self.zero_users("out/model.partial", rank=512), self.users_without_data)

@@ -127,7 +127,7 @@ class PartitionsTest(ElasticJobsTest):
 
     @long_only
     def test_so_it_does_where_no_port_is_left_for_heartbeats(self):
-        self.cut_between_ranks("30000-30003", "alive, but no traffic on its data", "replication.level=bounded",
+        self.cut_between_ranks("30000-30001", "alive, but no traffic on its data", "replication.level=bounded",
                                "cluster.dead_after_ms=4000", "cluster.stalled_after_ms=15000")
 
 

@@ -44,7 +44,7 @@ class RefitTest(ElasticJobsTest):
         self.assert_as_in_one_process(LONG[0], "model.warm_start=start")
 
     @long_only
-    def test_asynchronous_workers_are_lost(self):
+    def test_workers_are_lost_at_a_relaxed_level(self):
         self.lose_workers("solver.inner=cholesky", "replication.level=bounded")
         self.train(0, *REFIT, *EXACT, LONG[0], "output.model=alone", "output.report=alone.json")
         self.assertEqual(*(self.read_json(f"{model}/manifest.json")["trained"]["entries"]

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Under bounded and eventual ranks are lost, come back, join and leave, while the others go on training."""
+"""Under bounded and eventual ranks are lost, come back, join and leave, and the job goes on."""
 import shutil
 import signal
 import unittest
@@ -12,6 +12,7 @@ BOUNDED = ("replication.level=bounded", "replication.max_lag=1", PACED)
 EVENTUAL = ("replication.level=eventual", PACED)
 SGD = ("solver.kind=sgd", "solver.learning_rate=0.05")
 NO_RESTARTS = ("--max-restarts", 0, "--min-ranks", 1)
+NO_COPY = "no worker had the latest state of some blocks"
 TRAINED = 25  # epochs after which rows that fall back to their initial values show in the error
 
 
@@ -48,15 +49,13 @@ class TakeOverTest(ElasticJobsTest):
                 self.signal_rank(0)
                 job.await_line(r"\[rank 0\].*training continues with 3 workers")
                 epoch = int(job.await_line(r"\[rank 0\].*epoch (\d+)/")[1])
-                while level == EVENTUAL and job.await_epoch() < epoch + TRAINED:  # the others may have been far behind
-                    pass
                 report, said = self.finish(job, *solver)
                 self.assertIn("rank 0 is lost", said)
-                self.assertNotIn("all replicas of", said)
+                if solver == SGD:  # ALS solves the lost rows again.
+                    self.assertNotIn(NO_COPY, said)
                 self.assertEqual([change["change"] for change in report["membership"]["changes"]], ["lost", "joined"])
-                if level == BOUNDED:
-                    self.assertGreaterEqual(epoch, TRAINED - 4, "the learning rate goes on where it was")
-                    self.assertGreater(report["epochs"][0]["seconds"], 0.0, "it has the records of before its life")
+                self.assertGreaterEqual(epoch, TRAINED - 4, "the learning rate goes on where it was")
+                self.assertGreater(report["epochs"][0]["seconds"], 0.0, "it has the records of before its life")
 
     def test_three_copies_outlast_two_ranks(self):
         job = self.start_trained(4, *BOUNDED, *SGD, "replication.replicas=3", options=NO_RESTARTS)
@@ -64,13 +63,12 @@ class TakeOverTest(ElasticJobsTest):
         job.await_line("training continues with 2 workers")
         report, said = self.finish(job, *SGD)
         self.assertEqual(report["membership"]["ranks_lost"], 2)
-        self.assertNotIn("all replicas of", said)
+        self.assertNotIn(NO_COPY, said)
 
     def test_users_without_a_copy_are_recomputed_and_that_is_said(self):
         job = self.start_trained(2, *BOUNDED, *SGD, "replication.replicas=1", options=NO_RESTARTS)
         self.signal_rank(1)
-        blocks = job.await_line(
-            r"all replicas of (\d+) of the blocks of users were lost: 0 restored .*, \1 recomputed")[1]
+        blocks = job.await_line(NO_COPY + r": ([1-9]\d*) recomputed, 0 restored")[1]
         report, _ = self.finish(job, *SGD)
         self.assertEqual(report["membership"]["blocks_recomputed"], int(blocks))
 
@@ -80,7 +78,7 @@ class TakeOverTest(ElasticJobsTest):
         while not any(self.scratch.glob("snapshots/0*-epoch-*")):
             self.assertLess(job.await_epoch(), 200 * TRAINED, "no snapshot is taken")
         self.signal_rank(0)
-        job.await_line(r"all replicas of (\d+) of the blocks of users were lost: \1 restored .*, 0 recomputed")
+        job.await_line(NO_COPY + r": 0 recomputed, [1-9]\d* restored")
         self.finish(job, *SGD)
 
     @long_only
@@ -103,11 +101,7 @@ class TakeOverTest(ElasticJobsTest):
             job.await_line(f"rank {rank} has left")
         report, said = self.finish(job, *SGD)
         self.assertEqual((report["membership"]["ranks_left"], report["membership"]["ranks_lost"]), (2, 0))
-        self.assertNotIn("all replicas of", said)
-
-    def test_room_for_more_ranks_than_memory_bears_is_refused(self):
-        said = self.start_job(2, *EVENTUAL, options=("--max-ranks", 5000)).await_end(2)
-        self.assertIn("must be at most 4096 at levels bounded and eventual, not 5000", said)
+        self.assertNotIn(NO_COPY, said)
 
 
 if __name__ == "__main__":

@@ -57,20 +57,24 @@ class ServeJobTest(ElasticJobsTest):
                              options=("--max-restarts", 0, "--min-ranks", 2))
         server = self.serve(job)
         answers, refusals = {level: [] for level in LEVELS}, []
+        shown = 0  # an epoch that is complete, and that the kill cannot undo
 
         def read(level):
-            began = time.time()
+            began, complete = time.time(), shown
             reply = server.ask(f"/factors?users={IDS}&items={IDS}&{level}")
             if reply.status == 200:
-                self.assertLessEqual(reply.body["lag"], {"strong": 0, "bounded=2": 2}.get(level, 1e9))
+                bound = {"strong": 0, "bounded=2": 2}.get(level, 1e9)
+                self.assertLessEqual(reply.body["lag"], bound)
+                self.assertLessEqual(complete - int(reply.body["version"].removeprefix("epoch-")), bound)
                 return answers[level].append((began, time.time(), reply.body))
             self.assertEqual((reply.status, reply.headers["Retry-After"]), (503, "1"), reply.body)
             return refusals.append(level)
 
         def await_reads():
+            nonlocal shown
             wanted = {level: len(some) + READS for level, some in answers.items()}
             for _ in range(200 + 50 * READS):
-                job.await_epoch()
+                shown = job.await_epoch() - 1
                 if all(len(answers[level]) >= wanted[level] for level in LEVELS):
                     return
             self.fail(server.said())
@@ -91,21 +95,22 @@ class ServeJobTest(ElasticJobsTest):
         rows = self.rows_of_ids()
         reads = [Read(began, ended, level, key[0], rows[key], values) for level, some in answers.items()
                  for began, ended, answer in some for key, values in rows_in(answer).items()]
-        states = read_states(self.scratch / "log", ROW.size, f"rank-{victim}.versions", level == "strong")
+        states = read_states(self.scratch / "log", ROW.size, f"rank-{victim}.versions")
         behind = judge(reads, states, killed_at)
         print(json.dumps({"job": level, "killed": victim, "rows_behind": behind,
                           "told_to_retry": {level: refusals.count(level) for level in LEVELS}}))
-        self.assertEqual(max(behind["strong"]), 0)
         return behind
 
     def test_reads_keep_their_level_under_collectives(self):
-        self.assertLessEqual(max(self.read_amid_a_kill("strong", *EXACT)["bounded=2"]), 2)
+        behind = self.read_amid_a_kill("strong", *EXACT)
+        self.assertEqual(max(behind["strong"]), 0)
+        self.assertLessEqual(max(behind["bounded=2"]), 2)
 
     def test_reads_keep_their_level_under_bounded(self):
-        self.assertLessEqual(max(self.read_amid_a_kill("bounded", *EXACT)["bounded=2"]), 2)
+        self.read_amid_a_kill("bounded", *EXACT)  # An epoch may take several iterations, and so have several states.
 
     def test_reads_keep_their_level_under_eventual_sgd(self):
-        self.read_amid_a_kill("eventual", "solver.kind=sgd")  # items have many states an epoch
+        self.read_amid_a_kill("eventual", "solver.kind=sgd")
 
     def test_under_collectives_a_version_is_the_model_of_that_epoch(self):
         for ranks, *settings in variants((2, *EXACT),

@@ -268,7 +268,7 @@ function stragglerPhases(one) {
 const phasesText = (phases) =>
     phases.map(({seconds, words}) => (seconds > 0 ? `from ${seconds} s: ${words}` : `initially: ${words}`)).join("; ");
 
-/// The most seconds for which a copy that a step read had drifted, or null.
+/// The most seconds for which steps went on without news from some worker, or null.
 function longestDrift(run) {
   const longest = number(run.decisions?.sentinel?.measured?.longest_ms);
   return longest === null ? null : longest / 1e3;

@@ -44,10 +44,8 @@ function effectText(change) {
 
 function changeEvent(change) {
   const who = change.by === "operator" ? "an operator" : "auto";
-  const [items, users] = MATRICES.map((table) => number(object(change[table]).steps) ?? "?");
-  const what = change.from === change.to ?
-      `${who} keeps ${text(change.to)}, with ${items} steps over the items and ${users} over the users` :
-      `${who} changes ${text(change.from)} to ${text(change.to)}`;
+  const what = change.from === change.to ? `${who} keeps ${text(change.to)}` :
+                                           `${who} changes ${text(change.from)} to ${text(change.to)}`;
   const details = [reasonText(change), effectText(change)];
   return {seconds: change.seconds, kind: "change", what: what + fromSweepText(change), details};
 }
@@ -128,7 +126,7 @@ function eventList(events) {
   ];
 }
 
-/// Describes the final division of work among the workers, and the longest drift that the sentinel saw.
+/// Describes the final division of work among the workers, and how long the sentinel let replicas drift.
 function outcomeText(run) {
   const shares = numbers(object(decisionsOf(run).leases).shares);
   const sentinel = object(decisionsOf(run).sentinel);
@@ -136,8 +134,8 @@ function outcomeText(run) {
   if (shares.length > 0) parts.push(`final fraction of the work per worker: ${shares.map(percentText).join(", ")}`);
   if (sentinel.enforced === true && longestDrift(run) !== null) {
     parts.push(
-        `replicas that were read had drifted by more than ${percentText(number(sentinel.max_drift))} for ` +
-        `at most ${secondsText(longestDrift(run))}; the limit is ${secondsText(number(sentinel.within_ms) / 1e3)}`);
+        `replicas that were read could drift for at most ${secondsText(longestDrift(run))}; ` +
+        `the limit is ${secondsText(number(sentinel.within_ms) / 1e3)}`);
   }
   return parts.map(sentence).join(" ");
 }
