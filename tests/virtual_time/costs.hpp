@@ -1,6 +1,7 @@
 // Counts the work of a simulated worker, and converts it to time with fixed prices, so that runs are reproducible.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <ctime>
@@ -18,7 +19,11 @@ enum class Work : std::uint8_t {
   kSolve,
   kGram,
   kLoss,
-  kGramPart,
+  kSystems,
+  kProducts,
+  kSoftmax,
+  kNegatives,
+  kSgd,
   kMove,
   kPack32,
   kPack16,
@@ -33,20 +38,24 @@ struct Price {
   double nanoseconds;
 };
 
-/// These are the means of `concerto-levels --profile` on MovieLens 1M, CiteULike-a and Gowalla, at 64 factors and on
-/// one core of a 2 GHz Xeon. Only their ratios matter.
+/// These are from `concerto-levels --profile` at 64 factors, on MovieLens 1M and CiteULike-a, and on generated data for
+/// softmax and SGD. Those of Gram matrices and of passes of sums are estimates. Only their ratios matter.
 inline constexpr std::array kPrices{
-    Price{"solving, per pass and interaction (a row counts as 32)", 12.6},
-    Price{"Gram matrix, per row", 105.0},
-    Price{"loss, per interaction", 25.0},
-    Price{"part of a Gram matrix, per row", 120.0},
-    Price{"loading after a move, per interaction", 35.0},
-    Price{"packing in 32 bits, per row", 220.0},
-    Price{"packing in 16 bits, per row", 440.0},
-    Price{"packing in 8 bits, per row", 400.0},
-    Price{"unpacking 32 bits, per row", 70.0},
-    Price{"unpacking 16 bits, per row", 65.0},
-    Price{"unpacking 8 bits, per row", 95.0},
+    Price{"solving, per pass and interaction (a row counts as 32)", 20.0},
+    Price{"Gram matrix, per row", 165.0},
+    Price{"loss, per interaction", 35.0},
+    Price{"summing a system, per interaction", 170.0},
+    Price{"a pass of sums, per interaction (a row counts as 8)", 20.0},
+    Price{"a step of softmax, per interaction or negative", 30.0},
+    Price{"drawing negatives, per candidate and anchor", 30.0},
+    Price{"a step of SGD, per interaction", 100.0},
+    Price{"loading after a move, per interaction", 80.0},
+    Price{"packing in 32 bits, per row", 540.0},
+    Price{"packing in 16 bits, per row", 1360.0},
+    Price{"packing in 8 bits, per row", 1460.0},
+    Price{"unpacking 32 bits, per row", 140.0},
+    Price{"unpacking 16 bits, per row", 320.0},
+    Price{"unpacking 8 bits, per row", 510.0},
 };
 
 class CostMeter {
@@ -56,17 +65,30 @@ class CostMeter {
     double nanoseconds = 0.0;  ///< The processor time that this work has really taken.
   };
 
+  /// Returns the processor time of an action, without that of the charges within it.
   template <class Action>
-  void charge(Work work, double units, Action action) {
+  [[nodiscard]] double time(Action action) {
     const double began = processor_time() - charged_;
     action();
-    const double taken = processor_time() - charged_ - began;  // This leaves out the charges within the action.
+    const double taken = processor_time() - charged_ - began;
     charged_ += taken;
-    const auto kind = static_cast<std::size_t>(work);
-    totals_[kind] = {totals_[kind].units + units, totals_[kind].nanoseconds + taken};
-    owe(work, units);
+    return taken;
   }
-  void owe(Work work, double units) { owed_ += units * kPrices[static_cast<std::size_t>(work)].nanoseconds; }
+  void record(Work work, double units, double nanoseconds) {
+    const auto kind = static_cast<std::size_t>(work);
+    totals_[kind] = {totals_[kind].units + units, totals_[kind].nanoseconds + nanoseconds};
+    owed_ += units * kPrices[kind].nanoseconds;
+  }
+  template <class Action>
+  void charge(Work work, double units, Action action) {
+    record(work, units, time(action));
+  }
+  void add(const CostMeter& other) {
+    for (std::size_t k = 0; k < totals_.size(); ++k) {
+      totals_[k].units += other.totals_[k].units;
+      totals_[k].nanoseconds += other.totals_[k].nanoseconds;
+    }
+  }
   /// Returns the price of the work since the last call.
   double take() { return std::exchange(owed_, 0.0); }
   [[nodiscard]] const std::array<Total, kPrices.size()>& totals() const { return totals_; }
@@ -83,14 +105,13 @@ class CostMeter {
   double owed_ = 0.0;
 };
 
-/// The CPU backend, which charges the operations of ALS to a meter.
+/// The CPU backend, which charges the operations of training to a meter.
 class ChargingBackend final : public test::RecordingBackend {
  public:
   ChargingBackend(ThreadPool& pool, CostMeter& meter) : RecordingBackend(make_cpu_backend(pool)), meter_(meter) {}
 
   std::unique_ptr<Buffer> load_ratings(const CompressedRows& ratings) override {
     std::unique_ptr<Buffer> buffer = inner().load_ratings(ratings);
-    ++orientations_loaded;
     ratings_[buffer.get()] = ratings;
     return buffer;
   }
@@ -125,7 +146,50 @@ class ChargingBackend final : public test::RecordingBackend {
     return loss;
   }
   void sum_systems(const SumStep& step, std::span<float> systems) override {
-    meter_.charge(Work::kGramPart, entries(*step.ratings, step.rows), [&] { inner().sum_systems(step, systems); });
+    meter_.charge(Work::kSystems, entries(*step.ratings, step.rows), [&] { inner().sum_systems(step, systems); });
+  }
+  void sum_products(const ProductStep& step, std::span<float> sums) override {
+    meter_.charge(Work::kProducts, entries(*step.ratings, step.rows) + 8.0 * step.rows.size(),
+                  [&] { inner().sum_products(step, sums); });
+  }
+  /// This is a part of the work on a row in a pass of sums.
+  void multiply_vectors(std::span<const float> matrix, std::uint32_t rank, std::span<const float> vectors,
+                        std::span<float> products) override {
+    meter_.charge(Work::kSolve, static_cast<double>(products.size()) / 2,
+                  [&] { inner().multiply_vectors(matrix, rank, vectors, products); });
+  }
+
+  std::unique_ptr<Buffer> draw_negatives(const NegativeDraw& draw) override {
+    std::unique_ptr<Buffer> negatives;
+    meter_.charge(Work::kNegatives, static_cast<double>(draw.pool.size() * draw.offsets.size()),
+                  [&] { negatives = inner().draw_negatives(draw); });
+    return negatives;
+  }
+  std::unique_ptr<Buffer> load_negatives(NegativeSamples samples) override {
+    return inner().load_negatives(std::move(samples));
+  }
+  [[nodiscard]] NegativeSamples read_negatives(const Buffer& negatives) const override {
+    return inner().read_negatives(negatives);
+  }
+  std::unique_ptr<Buffer> renumber_negatives(const Buffer& negatives, std::span<const RowIndex> places,
+                                             RowIndex rows) override {
+    return inner().renumber_negatives(negatives, places, rows);
+  }
+  void softmax_step(const SoftmaxStep& step) override {
+    const CompressedMatrix& lists = dynamic_cast<const HostNegatives&>(*step.negatives).samples.lists;
+    const double of_row = static_cast<double>(lists.columns.size()) / std::max<RowIndex>(lists.rows, 1);
+    meter_.charge(Work::kSoftmax, entries(*step.ratings, step.rows) + of_row * step.rows.size(),
+                  [&] { inner().softmax_step(step); });
+  }
+
+  std::unique_ptr<Buffer> load_grid_of_rank(const CompressedRows& by_user, const CompressedRows& by_item,
+                                            const RowCounts& counts, std::uint32_t rank) override {
+    std::unique_ptr<Buffer> grid = inner().load_grid_of_rank(by_user, by_item, counts, rank);
+    entries_of_grids_[grid.get()] = static_cast<double>(by_user.columns.size());
+    return grid;
+  }
+  void sgd_epoch(const SgdStep& step) override {
+    meter_.charge(Work::kSgd, entries_of_grids_.at(step.grid), [&] { inner().sgd_epoch(step); });
   }
 
  private:
@@ -137,6 +201,7 @@ class ChargingBackend final : public test::RecordingBackend {
 
   CostMeter& meter_;
   std::map<const Buffer*, CompressedRows> ratings_;
+  std::map<const Buffer*, double> entries_of_grids_;
 };
 
 }  // namespace concerto::virtual_time

@@ -1,372 +1,476 @@
-// As in the product, a worker has one thread for steps, packing and measurements, and one that unpacks blocks. A step
-// begins only when the second has caught up. A slow worker is slow in both, and each has a link to every other.
+// Drives the nodes as the collective driver does. A worker has one compute lane, and a link to every other worker. A
+// collective operation is one message to each peer.
 #include "virtual_time/job.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <deque>
 #include <functional>
+#include <future>
 #include <limits>
 #include <map>
-#include <set>
+#include <memory>
+#include <optional>
+#include <ranges>
 #include <stdexcept>
+#include <variant>
 
-#include "base/codec/little_endian.hpp"
-#include "base/random/rng.hpp"
-#include "base/thread_pool.hpp"
-#include "cluster/async/driver/asynchronous_messages.hpp"
-#include "cluster/async/epochs/epoch_service.hpp"
-#include "cluster/async/protocol/block_owners.hpp"
-#include "cluster/control/leases/lease_service.hpp"
-#include "train/row_store.hpp"
+#include "cluster/placement/range_balancer.hpp"
+#include "cluster/recovery/reconciliation.hpp"
+#include "cluster/run/sizing/layout.hpp"
+#include "support/inproc_communicator.hpp"
+#include "train/solvers/row_solver.hpp"
+#include "virtual_time/judge.hpp"
+#include "virtual_time/processor.hpp"
 
 namespace concerto::virtual_time {
 namespace {
 
 constexpr double kPollSeconds = 0.02;
-constexpr double kLongestJob = 400.0;
+constexpr double kLongestJob = 1000.0;
 
 using Event = std::function<void()>;
-using NodeEvent = std::function<void(AsynchronousNode&, AsynchronousEffects&)>;
 
-/// Collects the rows that the owners publish, and computes their loss without charge.
-class Judge {
- public:
-  Judge(const JobSetup& setup, const BlockPlan& plan, ThreadPool& pool)
-      : plan_(plan), objective_(setup.options.objective), backend_(make_cpu_backend(pool)) {
-    for (const Side side : {Side::kUsers, Side::kItems}) {
-      Matrix& matrix = matrices_[static_cast<std::size_t>(side)];
-      matrix.rows = {0, setup.data.lengths(side).rows};
-      matrix.entries = setup.data.rows(side, std::span(&matrix.rows, 1));
-      matrix.ratings = backend_->load_ratings(matrix.entries.view());
-      matrix.store = RowStore(*backend_, FactorTable({matrix.rows.end, setup.options.rank, false}));
-    }
-  }
+/// The kinds of work for rows of 32, 16 and 8 bits.
+using WorkByBits = std::array<Work, 3>;
+constexpr WorkByBits kPacking{Work::kPack32, Work::kPack16, Work::kPack8};
+constexpr WorkByBits kUnpacking{Work::kUnpack32, Work::kUnpack16, Work::kUnpack8};
 
-  void take(BlockId block, const std::vector<float>& rows) {
-    RowStore& store = matrices_[static_cast<std::size_t>(plan_.blocks[block].table)].store;
-    unpack_rows(rows.data(), plan_.rows[block], store.factors(), {});
-  }
-
-  [[nodiscard]] double loss() const {
-    const auto& [users, items] = matrices_;
-    const Buffer& x = users.store.buffer();
-    const Buffer& y = items.store.buffer();
-    return backend_->entry_loss(*users.ratings, users.rows, x, y, objective_) +
-           backend_->penalty(*users.ratings, users.rows, x, objective_) +
-           backend_->penalty(*items.ratings, items.rows, y, objective_) +
-           objective_.base_weight() * backend_->inner_product(*backend_->gram(x), *backend_->gram(y));
-  }
-
- private:
-  struct Matrix {
-    RowRange rows;
-    CompressedMatrix entries;
-    std::unique_ptr<Buffer> ratings;
-    RowStore store;
-  };
-  const BlockPlan& plan_;
-  Objective objective_;
-  std::unique_ptr<Backend> backend_;
-  std::array<Matrix, 2> matrices_;
-};
-
-/// Draws its speed for each period of time, so every method meets the same disturbances.
-class Processor {
- public:
-  Processor(const JobSetup& setup, Rank rank)
-      : setup_(setup), rank_(rank), offset_(Random(setup.options.seed, rank).uniform()) {}
-
-  /// Returns the time at which work of this price ends. Work without a price still waits for the end of a pause.
-  [[nodiscard]] double end_of(double time, double price) const {
-    const Scenario& scenario = setup_.scenario;
-    double work = price / setup_.epoch_price * (rank_ + 1 == setup_.workers ? scenario.slowness : 1.0);
-    for (auto period = static_cast<std::uint64_t>(time / scenario.period + offset_);; ++period) {
-      Random random(setup_.options.seed, (period + 1) << 16U | rank_);
-      const double usual = 0.95 + 0.1 * random.uniform();
-      const double speed = usual * (random.uniform() < scenario.disturbed ? scenario.speed : 1.0);
-      const double end = std::max(time, (static_cast<double>(period + 1) - offset_) * scenario.period);
-      if (speed > 0.0 && work <= (end - time) * speed) return time + work / speed;
-      work -= (end - std::exchange(time, end)) * speed;
-    }
-  }
-
- private:
-  const JobSetup& setup_;
-  Rank rank_;
-  double offset_;
-};
-
-Work packing(Precision precision) {
-  if (precision == Precision::kFp32) return Work::kPack32;
-  return precision == Precision::kInt16 ? Work::kPack16 : Work::kPack8;
-}
-
-Work unpacking(Precision precision) {
-  if (precision == Precision::kFp32) return Work::kUnpack32;
-  return precision == Precision::kInt16 ? Work::kUnpack16 : Work::kUnpack8;
-}
-
-Roster first_roster(Rank workers) {
-  Roster roster;
-  roster.stage = RunStage::kTraining;
-  for (Rank rank = 0; rank < workers; ++rank) roster.members.push_back({rank, 1, false});
-  return roster;
+ShardedOptions layout_of(const JobSetup& setup) {
+  Config config = setup.config;
+  config.replication.level = setup.method.level;
+  config.replication.precision = setup.method.precision;
+  if (setup.method.has_leases) config.replication.placement = "leased";
+  ShardedOptions layout = job_layout(config, setup.options, JobShape(setup.data), setup.workers);
+  layout.is_elastic = setup.method.has_leases;
+  layout.lineups = {std::ranges::to<Lineup>(std::views::iota(Rank{0}, setup.workers))};
+  layout.leases = {{}};
+  return layout;
 }
 
 class Worker;
 
 struct Job {
   const JobSetup& setup;
-  CostMeter& meter;
-  ThreadPool pool{1};
-  Log log{};
-  BlockPlan plan = plan_blocks(setup.data.lengths(Side::kUsers), setup.data.lengths(Side::kItems), setup.options,
-                               setup.workers, setup.method.precision);
-  Roster roster = first_roster(setup.workers);
-  BlockOwners owners{placed_tables(plan.placed, plan.blocks, 2), setup.workers, roster};
-  Judge judge{setup, plan, pool};
+  ShardedOptions layout = layout_of(setup);
+  std::optional<Judge> judge{};
   std::vector<std::unique_ptr<Worker>> workers{};
   std::multimap<double, Event> events{};
   double now = 0.0;
   double work = 0.0;
+  std::uint32_t iteration = 0;         ///< The highest that any worker has begun since they connected.
+  std::optional<RangeLeases> order{};  ///< The first move of blocks that a worker has proposed.
+  Rank finished = 0;
   JobOutcome outcome{};
 };
 
-AsynchronousOptions node_options(const Job& job, Rank rank) {
-  AsynchronousOptions node;
-  node.replicator = {.self = rank,
-                     .ranks = job.setup.workers,
-                     .window_bytes = std::uint64_t{job.setup.config.replication.window_kib} << 10U,
-                     .founders = job.owners.founders(),
-                     .has_ordered_links = true};
-  node.epochs = job.setup.options.epochs;
-  node.levels.fill({job.setup.method.level});
-  node.steps = DialSetting{}.steps;
-  node.weights = job.plan.weights;
-  node.is_leased = job.setup.method.has_leases;
-  node.has_deadlines = job.setup.method.has_deadlines;
-  return node;
-}
-
-class Worker final : public ServiceHost {
+class Worker {
  public:
-  Worker(Job& job, Rank rank) : job_(job), rank_(rank) {
-    EpochInputs inputs;
-    inputs.measures_from_start = job.setup.options.tolerance > 0.0;
-    append_numbers(inputs.data_facts, 0.0, 1.0F, 1.0F, std::uint8_t{0});  // See Training::encode_progress.
-    services_.push_back(make_epoch_service(for_services_, inputs, history_, {}));
-    if (options_.is_leased) services_.push_back(make_lease_service(for_services_));
-    follow(job.roster, job.owners.record());
-    std::vector<BlockId> own;
-    for (BlockId b = 0; b < record_.places.size(); ++b) {
-      if (node_.replicator().owns(b)) own.push_back(b);
-    }
-    trainer_.own(own);
-    at(0.0, [this] { connect(); });
-  }
+  Worker(Job& job, Rank rank) : job_(job), rank_(rank) { (void)meter_.take(); }
 
-  [[nodiscard]] const AsynchronousTrainer& trainer() const { return trainer_; }
-  [[nodiscard]] const AsynchronousNode& node() const override { return node_; }
-  [[nodiscard]] const Membership& record() const override { return record_; }
-  [[nodiscard]] double seconds() const override { return job_.now; }
-  [[nodiscard]] RunCounters counters() const override { return {}; }
-  [[nodiscard]] std::function<void()> waker() override { return {}; }
-  void submit_event(NodeEvent event) override { tell(event, {}); }
+  /// Starts a node for the present placement of the blocks.
+  void start(double time);
+  /// Takes over the blocks of the job's last order. All workers call this together, outside virtual time.
+  void reconcile_blocks(Communicator& communicator);
 
-  bool send(Rank peer, std::uint16_t type, std::vector<std::byte> payload) override {
-    transmit(peer, payload.size(), [type, payload, from = rank_](Worker& to) {
-      const auto service = std::ranges::find(to.services_, type, &RunService::message_type);
-      if (!(*service)->on_message(to, from, payload)) throw std::runtime_error("a service has rejected a message");
-    });
-    return true;
-  }
-
-  void run_between_steps(Event work, Event done) override {
-    work();
-    occupy([done](double /*seconds*/) { done(); });
-  }
-
-  /// The store needs a round trip to take an order, and another to tell the workers.
-  void propose_roster(std::uint32_t after, RosterChange change, std::string evidence, std::string order) override {
-    if (after != job_.roster.epoch) return;
-    ++job_.roster.epoch;
-    job_.roster.change = change;
-    job_.roster.evidence = std::move(evidence);
-    job_.roster.order = std::move(order);
-    job_.owners.follow(job_.roster);
-    ++job_.outcome.moves;
-    for (const auto& worker : job_.workers) {
-      worker->at(job_.now + 4 * job_.setup.scenario.delay,
-                 std::bind_front(&Worker::follow, worker.get(), job_.roster, job_.owners.record()));
-    }
-  }
+  [[nodiscard]] const ShardedTrainer& trainer() const { return trainer_; }
+  [[nodiscard]] const CostMeter& meter() const { return meter_; }
+  [[nodiscard]] std::string place() const { return node_->place(); }
 
  private:
-  void connect() {
-    for (Rank peer = 0; peer < job_.setup.workers; ++peer) {
-      if (peer != rank_)
-        submit_event([peer](AsynchronousNode& node, AsynchronousEffects& out) { node.connected(peer, 1, out); });
-    }
-    keep_polling();
+  /// The node and the compute lane each have their own sequence of collective operations.
+  enum class Stream : std::uint8_t { kNode, kLane };
+  struct Collective {
+    std::map<Rank, std::vector<std::byte>> arrived;
+    std::function<void(Rank from, std::span<const std::byte> bytes)> take;  ///< Set once this worker has joined.
+    Event done;
+  };
+  using CollectiveId = std::pair<Stream, std::uint64_t>;
+  struct LaneTask {
+    Event work;
+    Event done;
+  };
+
+  [[nodiscard]] ShardedOptions sharding() const {
+    ShardedOptions own = job_.layout;
+    own.rank = rank_;
+    return own;
+  }
+  void at(double time, Event event);
+  void keep_polling();
+
+  void compute(Event work, Event done);
+  void run_lane(const Event& run);
+  void charge_rows(const WorkByBits& kinds, RowEncoding encoding, std::size_t bytes, double nanoseconds);
+  [[nodiscard]] RowEncoding encoding_of_exchanges() const {
+    return job_.layout.sends_changes ? RowEncoding::kChanges : RowEncoding::kExact;
   }
 
-  void keep_polling() {
-    at(job_.now + kPollSeconds, [this] { keep_polling(); });
-  }
+  void transmit(Rank peer, std::size_t bytes, std::function<void(Worker&)> arrive);
+  void join(Stream stream, const std::function<std::span<const std::byte>(Rank)>& given, Collective collective);
+  void complete_if_possible(const CollectiveId& id);
+  void exchange(Stream stream, const Pieces& pieces, Event done);
+  void all_gather(const Exchange& what, Event done);
+  void exchange_for_lane(const Pieces& pieces);
+  [[nodiscard]] WorkerLink make_link();
+  [[nodiscard]] bool wants_to_move_blocks(std::uint32_t epochs_left, std::span<const double> seconds);
+  void end_epoch(bool goes_on);
 
-  void follow(const Roster& roster, const Membership& record) {
-    record_ = record;
-    allow_steps(false);
-    submit_event([this](AsynchronousNode& node, AsynchronousEffects& out) { node.membership(record_, out); });
-    for (const auto& service : services_) service->on_roster(*this, roster);
+  void perform(const ExchangeFacts& e);
+  void perform(const BeginSweep& e);
+  void perform(const RunStep& e);
+  void perform(const SendMessage& e);
+  void perform(const InstallRows& e);
+  void perform(const MeasureEpoch& e);
+  void perform(const DecideEpoch& e);
+  void perform(const ExchangeRows& e) {
+    exchange(Stream::kNode, trainer_.transfer(e.step).pieces(), [this, e] { node_->rows_exchanged(e.step); });
   }
-
-  void allow_steps(bool are_allowed) {
-    if (std::exchange(are_steps_allowed_, are_allowed) == are_allowed) return;
-    submit_event(
-        [are_allowed](AsynchronousNode& node, AsynchronousEffects& out) { node.allow_steps(are_allowed, out); });
+  void perform(const ExchangeSums&) {
+    all_gather(trainer_.sums(), [this] { node_->sums_exchanged(); });
   }
-
-  /// Queues one turn of the product's event loop.
-  void at(double time, Event event) {
-    job_.events.emplace(processor_.end_of(time, 0.0), [this, event = std::move(event)] {
-      submit_event([this](AsynchronousNode& node, AsynchronousEffects& out) { node.time_passed(job_.now, out); });
-      event();
-      for (const auto& service : services_) service->poll(*this);
-      allow_steps(occupied_ == 0 &&
-                  std::ranges::all_of(services_, [this](const auto& service) { return service->allows_steps(*this); }));
-      const std::optional<double> deadline = node_.deadline();
-      if (deadline && std::exchange(alarm_, *deadline) != *deadline) at(*deadline, [] {});
-      const double sweeps = options_.has_deadlines ? node_.position().sweep() - 1 : std::floor(node_.progress());
-      if (sweeps > static_cast<double>(job_.outcome.curve.size())) {
-        job_.outcome.curve.push_back({job_.now, job_.judge.loss()});
-      }
-    });
+  void perform(const PrepareResult&) {
+    compute([this] { trainer_.prepare_result(); }, [this] { node_->result_prepared(); });
   }
-
-  /// Queues the work that has been charged on a thread, and returns how long it will take there.
-  double pay(double& busy_until) {
-    const double price = job_.meter.take();
-    if (price == 0.0) return 0.0;
-    const double began = std::max({job_.now, busy_until, unpacking_until_});
-    if (&busy_until == &busy_until_) job_.work += price;
-    busy_until = processor_.end_of(began, price);
-    return busy_until - began;
+  void perform(const ExchangeResult&) {
+    all_gather(trainer_.result(), [this] { node_->result_exchanged(); });
   }
-
-  void occupy(std::function<void(double seconds)> done) {
-    const double taken = pay(busy_until_);
-    ++occupied_;
-    allow_steps(false);
-    at(std::max(job_.now, busy_until_), [this, taken, done = std::move(done)] {
-      --occupied_;
-      done(taken);
-    });
+  void perform(const MeasureResult&) {
+    compute([this] { trainer_.measure_result(); }, [this] { node_->result_measured(); });
   }
-
-  void transmit(Rank peer, std::size_t bytes, std::function<void(Worker&)> arrive) {
-    constexpr std::size_t kFraming = 48;
-    const JobSetup& setup = job_.setup;
-    const double rows = setup.data.lengths(Side::kUsers).rows + setup.data.lengths(Side::kItems).rows;
-    const double of_epoch = rows * setup.options.rank * sizeof(float) / setup.workers;
-    double& free_at = links_[peer];
-    free_at = std::max({free_at, job_.now, unpacking_until_}) +
-              setup.scenario.sending * static_cast<double>(bytes + kFraming) / of_epoch;
-    Worker& to = *job_.workers[peer];
-    to.at(peer == rank_ ? job_.now : free_at + setup.scenario.delay, [&to, arrive = std::move(arrive)] { arrive(to); });
+  void perform(const TakeResult&) {
+    compute([this] { trainer_.take_result(); }, [this] { node_->result_taken(); });
   }
-
-  void send_block(Rank peer, const ReplicaMessage& message) {
-    const SharedPayload payload =
-        trainer_.shared_payload(message, node_.replicator().acknowledged(peer, message.block));
-    transmit(peer, encode(message, {}, 0).size() + payload.bytes.size(), [message, payload, from = rank_](Worker& to) {
-      const std::vector<FrontierEntry> frontier(payload.bytes.empty() ? 0 : to.links_.size());
-      const auto receive = [&](AsynchronousNode& node, AsynchronousEffects& out) {
-        if (!node.received(from, message, frontier, out)) throw std::runtime_error("a node has rejected a message");
-      };
-      to.tell(receive, payload.bytes);
-    });
+  void perform(const MeetAtEnd&) {
+    all_gather({}, [this] { node_->met_at_end(); });
   }
-
-  void send_gram_part(const std::vector<std::byte>& part) {
-    const auto take = [part, from = rank_](Worker& to) {
-      if (!to.trainer_.take_gram_part(from, part)) throw std::runtime_error("a trainer has rejected a Gram matrix");
-    };
-    for (Rank peer = 0; peer < job_.setup.workers && !part.empty(); ++peer)
-      peer == rank_ ? take(*this) : transmit(peer, part.size(), take);
-  }
-
-  void perform(const ReplicaEffect& effect, std::span<const std::byte> payload) {
-    const bool is_own = effect.kind == ReplicaEffectKind::kReplace;
-    if (!is_own && effect.kind != ReplicaEffectKind::kInstall) return;
-    job_.meter.charge(unpacking(job_.plan.precision), is_own ? 0 : job_.plan.row_count(effect.block), [&] {
-      if (!trainer_.perform(effect, payload)) throw std::runtime_error("a trainer has rejected a block");
-    });
-    pay(unpacking_until_);
-    if (job_.plan.blocks[effect.block].table != last_step_.table) set_apart_.insert(effect.block);
-    for (const auto& service : services_) service->on_effect_performed(*this, effect);
-    if (is_own) job_.judge.take(effect.block, trainer_.copy_state(effect.block));
-  }
-
-  void tell(const NodeEvent& event, std::span<const std::byte> payload) {
-    AsynchronousEffects out;
-    event(node_, out);
-    for (const ReplicaEffect& effect : out.replica.list)
-      effect.kind == ReplicaEffectKind::kSend ? send_block(effect.peer, effect.message) : perform(effect, payload);
-    for (const auto& sent : out.sends) {
-      transmit(sent.peer, encode_run_message(sent.message).size(), [sent, from = rank_](Worker& to) {
-        to.submit_event(
-            [&](AsynchronousNode& node, AsynchronousEffects& more) { node.received(from, sent.message, more); });
-      });
-    }
-    if (out.step) begin(*out.step);
-  }
-
-  void begin(const BlockStep& step) {
-    // Blocks that have arrived for the matrix that was being read are copied once more.
-    for (const BlockId b : std::exchange(set_apart_, {})) job_.meter.owe(Work::kUnpack32, job_.plan.row_count(b));
-    last_step_ = step;
-    trainer_.prepare(step, node_.replicator(), node_.level(step).level);
-    pay(busy_until_);
-    // A worker that has got blocks copies all of its interactions.
-    const unsigned loads = backend_.orientations_loaded;
-    job_.meter.charge(Work::kMove, 0.0, [&] { trainer_.load(step); });
-    const double share = static_cast<double>(job_.setup.data.entries()) / job_.setup.workers;
-    job_.meter.charge(Work::kMove, share * (backend_.orientations_loaded - loads), [] {});
-    pay(busy_until_);
-    double rows = 0.0;
-    for (const BlockId b : step.blocks) rows += job_.plan.row_count(b);
-    job_.meter.charge(packing(job_.plan.precision), rows, [&] { trainer_.run(step); });
-    for (const auto& service : services_) service->step_begins(*this, step);
-    occupy([this, step](double taken) {
-      send_gram_part(trainer_.gram_part(step));
-      submit_event(&AsynchronousNode::step_finished);
-      for (const auto& service : services_) service->step_done(*this, step, taken);
-    });
-  }
+  void perform(const FinishRun&) { ++job_.finished; }
 
   Job& job_;
   Rank rank_;
   Processor processor_{job_.setup, rank_};
-  ChargingBackend backend_{job_.pool, job_.meter};
-  AsynchronousOptions options_ = node_options(job_, rank_);
-  AsynchronousNode node_{options_, job_.plan.blocks};
-  AsynchronousTrainer trainer_{backend_, job_.setup.data, job_.setup.options, std::nullopt, job_.plan};
-  ServiceSetup for_services_{job_.setup.config, job_.log, job_.setup.options, job_.setup.data, job_.plan,
-                             trainer_,          options_};
-  EpochHistory history_;
-  std::vector<std::unique_ptr<RunService>> services_;
-  Membership record_;
-  std::vector<double> links_ = std::vector<double>(job_.setup.workers);
-  double busy_until_ = 0.0;
-  double unpacking_until_ = 0.0;
-  BlockStep last_step_;
-  std::set<BlockId> set_apart_;
-  double alarm_ = 0.0;
-  int occupied_ = 0;
-  bool are_steps_allowed_ = true;
+  ThreadPool pool_{1};
+  CostMeter meter_;
+  ChargingBackend backend_{pool_, meter_};
+  SharedHeldOut no_part_;
+  ShardedTrainer trainer_{backend_, job_.setup.data, no_part_, no_part_, job_.setup.options, std::nullopt, sharding()};
+  std::optional<Node> node_;
+  std::uint32_t first_epoch_ = 1;
+  std::optional<RangeBalancer> balancer_;
+  bool wants_to_adjourn_ = false;
+  double busy_seconds_ = 0.0;          ///< Since the last epoch.
+  std::vector<double> epoch_seconds_;  ///< By worker.
+
+  std::vector<double> links_ = std::vector<double>(job_.setup.workers);  ///< By peer, the time when the link is free.
+  std::map<CollectiveId, Collective> collectives_;
+  std::map<Stream, std::uint64_t> joined_;
+  std::deque<LaneTask> lane_;      ///< The first task is running.
+  std::optional<Pieces> awaited_;  ///< The exchange for which that task is suspended.
+  Coroutine coroutine_;
 };
+
+// ---- The driver's loop and the compute lane ----
+
+void Worker::start(double time) {
+  const JobSetup& setup = job_.setup;
+  trainer_.connect(make_link());
+  NodeOptions options = node_options(setup.options, sharding());
+  options.first_epoch = first_epoch_ = trainer_.tie({});
+  if (trainer_.is_relaxed()) {
+    DeadlineOptions& deadlines = options.deadlines.emplace();
+    if (setup.method.level == "bounded") deadlines.most_misses.fill(TableLevel{Level::kBounded}.most_misses());
+    deadlines.window_bytes = std::uint64_t{setup.config.replication.window_kib} << 10U;
+    deadlines.full_epochs = make_row_solver(setup.options)->full_sweep_epochs();
+  }
+  const bool is_first = !node_;
+  node_.emplace(options, 1);
+  const TableShards& home = trainer_.plan().of(job_.layout.home);
+  if (setup.method.has_leases) balancer_.emplace(RangeBalancerOptions{home.work, home.owners, 1.0, !is_first});
+  wants_to_adjourn_ = false;
+  busy_seconds_ = 0.0;
+  at(processor_.end_of(time, meter_.take()), [this] {
+    if (trainer_.is_relaxed() && trainer_.is_closing()) node_->deadlines()->epochs().close();
+    node_->start();
+  });
+  if (is_first && trainer_.is_relaxed()) keep_polling();
+}
+
+void Worker::reconcile_blocks(Communicator& communicator) {
+  const ShardPlan plan = shard_plan(job_.setup.data, job_.setup.options, sharding());
+  RecoveryLayout layout;
+  layout.kind =
+      job_.setup.options.traits().solves_rows ? RecoveryLayout::Kind::kMirrored : RecoveryLayout::Kind::kRotating;
+  layout.home = job_.layout.home;
+  layout.staying = job_.layout.lineups.back();
+  layout.owners = {plan.users.owners, plan.items.owners};
+  layout.keeps_best = false;
+  bool has_state = true;
+  RecoveryFacts facts;
+  meter_.charge(Work::kMove, static_cast<double>(job_.setup.data.entries()) / job_.setup.workers, [&] {
+    reconcile(trainer_, has_state, communicator, {1, layout, sharding(), {}}, facts);
+  });
+}
+
+/// Queues one turn of the driver's loop.
+void Worker::at(double time, Event event) {
+  job_.events.emplace(processor_.end_of(time, 0.0), [this, event = std::move(event)] {
+    if (Deadlines* const deadlines = node_->deadlines()) deadlines->time_passed(job_.now);
+    event();
+    for (auto effects = node_->take_effects(); !effects.empty(); effects = node_->take_effects()) {
+      for (const Effect& effect : effects) std::visit([this](const auto& e) { perform(e); }, effect);
+    }
+  });
+}
+
+void Worker::keep_polling() {
+  at(job_.now + kPollSeconds, [this] { keep_polling(); });
+}
+
+void Worker::compute(Event work, Event done) {
+  lane_.push_back({std::move(work), std::move(done)});
+  if (lane_.size() == 1) run_lane([this] { coroutine_.start(lane_.front().work); });
+}
+
+/// Lets the first task really run until it ends or waits, and goes on when that work has taken its virtual time.
+void Worker::run_lane(const Event& run) {
+  run();
+  const double price = meter_.take();
+  job_.work += price;
+  const double seconds = processor_.end_of(job_.now, price) - job_.now;
+  at(job_.now + seconds, [this, seconds] {
+    busy_seconds_ += seconds;
+    if (Deadlines* const deadlines = node_->deadlines()) deadlines->add_busy_time(seconds);
+    if (const auto pieces = std::exchange(awaited_, std::nullopt))
+      return exchange(Stream::kLane, *pieces, [this] { run_lane([this] { coroutine_.resume(); }); });
+    lane_.front().done();
+    lane_.pop_front();
+    if (!lane_.empty()) run_lane([this] { coroutine_.start(lane_.front().work); });
+  });
+}
+
+void Worker::charge_rows(const WorkByBits& kinds, RowEncoding encoding, std::size_t bytes, double nanoseconds) {
+  const std::size_t halvings = std::min<std::size_t>(std::to_underlying(encoding), 2);
+  const double rows =
+      static_cast<double>(bytes << halvings) / static_cast<double>(job_.setup.options.rank * sizeof(float));
+  meter_.record(kinds.at(halvings), rows, nanoseconds);
+}
+
+// ---- Links ----
+
+void Worker::transmit(Rank peer, std::size_t bytes, std::function<void(Worker&)> arrive) {
+  constexpr std::size_t kFraming = 48;
+  const JobSetup& setup = job_.setup;
+  const double rows = setup.data.lengths(Side::kUsers).rows + setup.data.lengths(Side::kItems).rows;
+  const double of_epoch = rows * setup.options.rank * sizeof(float) / setup.workers;
+  double& free_at = links_[peer];
+  free_at = std::max(free_at, job_.now) + setup.scenario.sending * static_cast<double>(bytes + kFraming) / of_epoch;
+  Worker& to = *job_.workers[peer];
+  to.at(free_at + setup.scenario.delay, [&to, arrive = std::move(arrive)] { arrive(to); });
+}
+
+void Worker::join(Stream stream, const std::function<std::span<const std::byte>(Rank)>& given, Collective collective) {
+  const CollectiveId id{stream, joined_[stream]++};
+  for (Rank peer = 0; peer < job_.setup.workers; ++peer) {
+    if (peer == rank_) continue;
+    std::vector<std::byte> bytes(std::from_range, given(peer));
+    const std::size_t size = bytes.size();
+    transmit(peer, size, [id, from = rank_, bytes = std::move(bytes)](Worker& to) {
+      to.collectives_[id].arrived[from] = bytes;
+      to.complete_if_possible(id);
+    });
+  }
+  collective.arrived = std::move(collectives_[id].arrived);
+  collectives_[id] = std::move(collective);
+  at(job_.now, [this, id] { complete_if_possible(id); });
+}
+
+void Worker::complete_if_possible(const CollectiveId& id) {
+  const auto found = collectives_.find(id);
+  if (found == collectives_.end() || !found->second.take || found->second.arrived.size() + 1 < job_.setup.workers)
+    return;
+  const Collective collective = std::move(collectives_.extract(found).mapped());
+  for (const auto& [from, bytes] : collective.arrived) collective.take(from, bytes);
+  collective.done();
+}
+
+void Worker::exchange(Stream stream, const Pieces& pieces, Event done) {
+  const auto take = [pieces](Rank from, std::span<const std::byte> bytes) {
+    if (bytes.size() != pieces.from[from].size()) throw std::runtime_error("a piece has another size than expected");
+    std::ranges::copy(bytes, pieces.from[from].begin());
+  };
+  take(rank_, pieces.to[rank_]);
+  join(stream, [&](Rank peer) { return pieces.to[peer]; }, {{}, take, std::move(done)});
+}
+
+void Worker::all_gather(const Exchange& what, Event done) {
+  std::vector<std::byte> own;
+  for (const GatherBlock& block : what.blocks) {
+    if (block.owner == rank_) own.append_range(what.buffer.subspan(block.offset, block.bytes));
+  }
+  const auto take = [what](Rank from, std::span<const std::byte> bytes) {
+    for (const GatherBlock& block : what.blocks) {
+      if (block.owner != from) continue;
+      std::ranges::copy(bytes.first(block.bytes), what.buffer.subspan(block.offset).begin());
+      bytes = bytes.subspan(block.bytes);
+    }
+  };
+  join(Stream::kNode, [&](Rank /*peer*/) { return std::span(own); }, {{}, take, std::move(done)});
+}
+
+void Worker::exchange_for_lane(const Pieces& pieces) {
+  awaited_ = pieces;
+  coroutine_.suspend();
+}
+
+WorkerLink Worker::make_link() {
+  const std::size_t count = job_.setup.workers;
+  const auto all_to_all = [this, count](std::span<const std::byte> given, std::span<std::byte> received,
+                                        std::span<const std::size_t> sizes) {
+    Pieces pieces;
+    for (std::size_t peer = 0; peer < count; ++peer) {
+      given = given.subspan(pieces.to.emplace_back(given.first(sizes[rank_ * count + peer])).size());
+      received = received.subspan(pieces.from.emplace_back(received.first(sizes[peer * count + rank_])).size());
+    }
+    exchange_for_lane(pieces);
+  };
+  return {{{rank_, count}, all_to_all}, [this](Transfer& transfer) { exchange_for_lane(transfer.pieces()); }};
+}
+
+// ---- Effects ----
+
+void Worker::perform(const ExchangeFacts& /*e*/) {
+  if (trainer_.has_facts()) return node_->facts_exchanged();
+  all_gather(trainer_.facts(), [this] {
+    trainer_.take_facts();
+    node_->facts_exchanged();
+  });
+}
+
+void Worker::perform(const BeginSweep& e) {
+  const std::uint32_t number = e.iteration ? e.iteration->number : e.epoch;
+  if (number > job_.iteration) {
+    job_.iteration = number;
+    if (job_.judge) job_.outcome.curve.push_back({job_.now, job_.judge->loss()});
+  }
+  const auto rounds = std::make_shared<std::vector<SweepRound>>();
+  compute([this, e, rounds] { *rounds = trainer_.begin_sweep(e.epoch, e.side, e.iteration); },
+          [this, e, number, rounds] {
+            const bool compares_speeds = balancer_ && number == first_epoch_;
+            if (e.iteration && (trainer_.is_measured_together(e.epoch) || wants_to_adjourn_ || compares_speeds))
+              node_->deadlines()->epochs().call_barrier();
+            node_->sweep_begun(std::move(*rounds));
+          });
+}
+
+/// A row is encoded once, however many peers get it, so the largest piece stands for the step.
+void Worker::perform(const RunStep& e) {
+  const auto pieces = std::make_shared<std::vector<Piece>>();
+  const auto work = [this, e, pieces] {
+    if (!e.order) {
+      const double taken = meter_.time([&] { trainer_.run_step(e.step); });
+      const auto size = [](std::span<const std::byte> piece) { return piece.size(); };
+      const Pieces sent = trainer_.transfer(e.step).pieces();
+      return charge_rows(kPacking, encoding_of_exchanges(), std::ranges::max(sent.to | std::views::transform(size)),
+                         taken);
+    }
+    const double taken = meter_.time([&] { *pieces = trainer_.make_pieces(e.step, *e.order, {}); });
+    const auto largest = std::ranges::max_element(*pieces, {}, &Piece::bytes);
+    if (largest != pieces->end()) charge_rows(kPacking, largest->encoding, largest->bytes(), taken);
+  };
+  compute(work, [this, step = e.step, pieces] {
+    if (job_.judge) job_.judge->take(trainer_, step.side);
+    node_->step_finished(step, std::move(*pieces));
+  });
+}
+
+void Worker::perform(const SendMessage& e) {
+  const std::size_t bytes = encode_head(e.message, 0).size() + (e.message.piece ? e.message.piece->bytes() : 0);
+  transmit(e.to, bytes, [message = e.message, from = rank_, moves = job_.outcome.moves](Worker& to) {
+    if (moves == to.job_.outcome.moves) to.node_->deadlines()->receive(from, message);
+  });
+}
+
+void Worker::perform(const InstallRows& e) {
+  const auto work = [this, e] {
+    if (!e.pieces) {
+      std::size_t bytes = 0;
+      for (const std::span<std::byte> piece : trainer_.transfer(e.step).pieces().from) bytes += piece.size();
+      return charge_rows(kUnpacking, encoding_of_exchanges(), bytes, meter_.time([&] { trainer_.install(e.step); }));
+    }
+    double taken = meter_.time([&] { (void)trainer_.take_pieces(e.step, *e.pieces); });
+    std::vector<double> seconds;
+    for (const Piece& piece : *e.pieces) {
+      if (piece.sender != rank_) charge_rows(kUnpacking, piece.encoding, piece.bytes(), std::exchange(taken, 0.0));
+      if (piece.slot.kind == RoundKind::kTally && piece.is_current) seconds.push_back(piece.tally.seconds);
+    }
+    if (!balancer_ || wants_to_adjourn_ || seconds.size() < job_.setup.workers) return;
+    const bool is_last = node_->deadlines()->epochs().is_last();
+    wants_to_adjourn_ = wants_to_move_blocks(is_last ? 0 : job_.setup.options.epochs - e.step.epoch, seconds);
+  };
+  compute(work, [this, step = e.step] { node_->rows_installed(step); });
+}
+
+void Worker::perform(const MeasureEpoch& e) {
+  const auto work = [this, e] {
+    if (trainer_.is_relaxed()) trainer_.set_last_epoch(e.epoch, e.is_last);
+    trainer_.measure(e.epoch, false, wants_to_adjourn_);
+  };
+  compute(work, [this] { node_->epoch_measured(); });
+}
+
+void Worker::perform(const DecideEpoch& e) {
+  const auto goes_on = std::make_shared<bool>(false);
+  compute([this, e, goes_on] { *goes_on = trainer_.decide(e.epoch); },
+          [this, e, goes_on] {
+            const std::optional<double> loss = trainer_.last_epoch().loss;
+            if (rank_ == 0 && !job_.judge && loss) job_.outcome.curve.push_back({job_.now, *loss});
+            if (trainer_.is_relaxed() && trainer_.is_closing()) node_->deadlines()->epochs().close();
+            e.is_tallied ? node_->epoch_decided(true) : end_epoch(*goes_on);
+          });
+}
+
+void Worker::end_epoch(bool goes_on) {
+  const auto conclude = [this, goes_on](bool adjourns) {
+    if (!goes_on) job_.order.reset();
+    adjourns&& goes_on ? node_->adjourn() : node_->epoch_decided(goes_on);
+  };
+  if (!balancer_ || trainer_.is_relaxed() || !goes_on) return conclude(trainer_.is_adjourned());
+  epoch_seconds_.assign(job_.setup.workers, std::exchange(busy_seconds_, 0.0));
+  Exchange seconds{std::as_writable_bytes(std::span(epoch_seconds_)), {}};
+  for (Rank rank = 0; rank < job_.setup.workers; ++rank)
+    seconds.blocks.push_back({rank, rank * sizeof(double), sizeof(double)});
+  all_gather(seconds, [this, conclude] {
+    const EpochRecord& record = trainer_.last_epoch();
+    const std::uint32_t last = record.last_epoch > 0 ? record.last_epoch : job_.setup.options.epochs;
+    conclude(wants_to_move_blocks(last - record.epoch, epoch_seconds_));
+  });
+}
+
+bool Worker::wants_to_move_blocks(std::uint32_t epochs_left, std::span<const double> seconds) {
+  const std::optional<RangeLeases> blocks = balancer_->plan_rebalance(seconds, epochs_left);
+  if (!job_.order) job_.order = blocks;
+  return blocks.has_value();
+}
+
+/// The store takes the order and tells the workers in two round trips, and they reconnect and agree in eight more. The
+/// blocks take at most as long as one worker's rows of an epoch.
+void move_blocks(Job& job) {
+  job.layout.lineups.push_back(job.layout.lineups.back());
+  job.layout.leases.push_back(*std::exchange(job.order, std::nullopt));
+  const InprocGroup group = make_inproc_group(job.setup.workers, {});
+  std::vector<std::future<void>> reconciled;
+  reconciled.reserve(job.setup.workers);
+  for (Rank rank = 0; rank < job.setup.workers; ++rank)
+    reconciled.push_back(
+        std::async(std::launch::async, [&, rank] { job.workers[rank]->reconcile_blocks(*group.ranks[rank]); }));
+  for (std::future<void>& one : reconciled) one.get();
+  ++job.outcome.moves;
+  job.finished = 0;
+  job.iteration = 0;
+  for (const auto& worker : job.workers)
+    worker->start(job.now + 20 * job.setup.scenario.delay + job.setup.scenario.sending);
+}
 
 }  // namespace
 
@@ -381,23 +485,26 @@ double JobOutcome::seconds_until(double loss) const {
 }
 
 JobOutcome run_job(const JobSetup& setup, CostMeter& meter) {
-  Job job{setup, meter};
+  Job job{setup};
+  if (setup.has_judge) job.judge.emplace(setup);
   for (Rank rank = 0; rank < setup.workers; ++rank) job.workers.push_back(std::make_unique<Worker>(job, rank));
+  for (const auto& worker : job.workers) worker->start(0.0);
   const Worker& first = *job.workers.front();
-  while (first.node().phase() != RunPhase::kFinished) {
-    if (job.now > kLongestJob) throw std::runtime_error("the job does not end; " + first.node().describe());
+  while (job.finished < setup.workers) {
+    if (job.now > kLongestJob || job.events.empty())
+      throw std::runtime_error("the job does not end in " + first.place());
     const auto next = job.events.extract(job.events.begin());
     job.now = next.key();
     next.mapped()();
+    if (job.finished == setup.workers && job.order) move_blocks(job);
   }
-  for (BlockId b = 0; b < job.plan.blocks.size(); ++b) {
-    const std::uint64_t digest = first.trainer().digest(b);
-    for (const auto& worker : job.workers) {
-      if (worker->trainer().digest(b) != digest) throw std::runtime_error("the replicas differ");
-    }
+  for (const auto& worker : job.workers) {
+    meter.add(worker->meter());
+    if (job.judge) job.judge->take(worker->trainer(), Side::kUsers);
   }
-  job.outcome.curve.push_back({job.now, job.judge.loss()});
-  job.outcome.epochs = first.node().progress();
+  const EpochRecord& last = first.trainer().last_epoch();
+  job.outcome.curve.push_back({job.now, job.judge ? job.judge->loss() : last.loss.value()});
+  job.outcome.epochs = last.epoch;
   job.outcome.epoch_price = job.work / setup.workers / job.outcome.epochs;
   return job.outcome;
 }

@@ -1,5 +1,5 @@
-// Runs a job of implicit ALS in virtual time. The nodes, the trainers, the stopping rule and the load balancing are
-// those of the product. Only processors, links and the store are simulated.
+// Runs a job in virtual time. The nodes, the trainers, the layout, the stopping rule and the load balancing are those
+// of the product. Only processors, links and the store are simulated.
 #pragma once
 
 #include <cstdint>
@@ -8,7 +8,7 @@
 
 #include "concerto/config/config.hpp"
 
-#include "cluster/async/trainer/asynchronous.hpp"
+#include "cluster/sync/sharded.hpp"
 #include "virtual_time/costs.hpp"
 
 namespace concerto::virtual_time {
@@ -26,10 +26,9 @@ struct Scenario {
 
 struct Method {
   std::string name;
-  Level level = Level::kStrong;
-  Precision precision = Precision::kFp32;
+  std::string level = "strong";
+  std::string precision = "int16";
   bool has_leases = false;
-  bool has_deadlines = true;
 };
 
 struct JobSetup {
@@ -37,6 +36,7 @@ struct JobSetup {
   const Config& config;
   TrainOptions options;
   Rank workers = 4;
+  bool has_judge = true;  ///< Whether the true loss is measured, which is possible only with implicit ALS.
   Scenario scenario{};
   Method method{};
   double epoch_price = 1.0;  ///< So much work takes a healthy worker one second.
@@ -47,7 +47,9 @@ struct JobOutcome {
     double seconds = 0.0;
     double loss = 0.0;
   };
-  std::vector<Point> curve;  ///< The loss of the owners' rows after each sweep. The last point is the saved model.
+  /// With ALS, the loss of the owners' rows after each iteration, and otherwise the recorded loss of each epoch. The
+  /// last point is the saved model.
+  std::vector<Point> curve;
   double epoch_price = 0.0;  ///< The mean work of a worker in an epoch.
   double epochs = 0.0;
   std::size_t moves = 0;
@@ -56,7 +58,7 @@ struct JobOutcome {
   [[nodiscard]] double seconds_until(double loss) const;
 };
 
-/// Throws std::runtime_error if the job does not end, or ends with replicas that differ.
+/// Adds the work of all workers to `meter`. Throws if the job does not end, or if its training fails.
 [[nodiscard]] JobOutcome run_job(const JobSetup& setup, CostMeter& meter);
 
 }  // namespace concerto::virtual_time

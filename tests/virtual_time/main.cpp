@@ -28,19 +28,19 @@ std::vector<Scenario> all_scenarios() {
 }
 
 std::vector<Method> all_methods() {
-  return {{"bounded", Level::kBounded, Precision::kInt16},
-          {"eventual", Level::kEventual, Precision::kInt16},
-          {"auto", Level::kEventual, Precision::kInt16, true},
-          {"leases", Level::kStrong, Precision::kFp32, true},
-          {"strong-int8", Level::kStrong, Precision::kInt8Changes},
-          {"bounded-int8", Level::kBounded, Precision::kInt8Changes},
-          {"eventual-int8", Level::kEventual, Precision::kInt8Changes},
-          {"auto-int8", Level::kEventual, Precision::kInt8Changes, true},
-          {"no-deadlines", Level::kEventual, Precision::kInt16, false, false}};
+  return {{"bounded", "bounded"},
+          {"eventual", "eventual"},
+          {"auto", "eventual", "int16", true},
+          {"leases", "strong", "int16", true},
+          {"strong-int8", "strong", "int8"},
+          {"bounded-int8", "bounded", "int8"},
+          {"eventual-int8", "eventual", "int8"},
+          {"auto-int8", "eventual", "int8", true}};
 }
 
 struct Arguments {
   std::string file;
+  std::string model = "als";
   Rank workers = 4;
   std::uint64_t seeds = 3;
   std::uint64_t first_seed = 1;
@@ -61,14 +61,13 @@ Named named(const std::vector<Named>& all, const std::string& name) {
   return *std::ranges::find(all, name, &Named::name);
 }
 
-/// Without deadlines, only plain conjugate gradient from small random values is safe.
-void choose_plain_iteration(TrainOptions& options) {
-  const TrainOptions plain;
-  options.preconditions = options.accelerate = false;
-  options.cg_steps = plain.cg_steps;
-  options.init_stddev = plain.init_stddev;
-  options.tolerance = 0.0;
-  options.epochs = 50;
+Config config_of(const Arguments& arguments) {
+  const bool is_sgd = arguments.model == "sgd";
+  return make_config(
+      {{"data.train", arguments.file},
+       {"model.objective", std::string(is_sgd ? "explicit" : "implicit")},
+       is_sgd ? Settings::value_type{"solver.kind", std::string("sgd")}
+              : Settings::value_type{"model.loss", std::string(arguments.model == "als" ? "squared" : "softmax")}});
 }
 
 void compare_with_strong(const JobSetup& baseline, const Arguments& arguments, CostMeter& meter) {
@@ -77,7 +76,6 @@ void compare_with_strong(const JobSetup& baseline, const Arguments& arguments, C
   for (const std::string& name : arguments.methods) {
     JobSetup setup = baseline;
     setup.method = named(all_methods(), name);
-    if (!setup.method.has_deadlines) choose_plain_iteration(setup.options);
     const JobOutcome job = run_job(setup, meter);
     fmt::print("{}\t{}\t{}\t{:.3f}\t{:.3f}\t{:.5f}\t{:.0f}\t{:.0f}\t{}\n", setup.scenario.name, name,
                setup.options.seed, job.seconds_until(target) / strong.seconds_until(target),
@@ -89,11 +87,11 @@ void compare_with_strong(const JobSetup& baseline, const Arguments& arguments, C
 
 void run(const Arguments& arguments) {
   ThreadPool pool(1);
-  const Config given = make_config({{"data.train", arguments.file}, {"model.objective", std::string("implicit")}});
+  const Config given = config_of(arguments);
   const LoadedData data = load_data(given.data, reading_rules(given), {}, pool, Log());
   const Config config = fit_settings(given, data.train);
   CostMeter meter;
-  JobSetup setup{data.train, config, train_options(config), arguments.workers};
+  JobSetup setup{data.train, config, train_options(config), arguments.workers, arguments.model == "als"};
   setup.options.threads = 1;
   JobSetup trial = setup;
   trial.options.epochs = 4;
@@ -121,9 +119,11 @@ void run(const Arguments& arguments) {
 int main(int argc, char** argv) try {
   using namespace concerto::virtual_time;
   Arguments arguments;
-  CLI::App app("Trains implicit ALS with default settings in virtual time. Times and losses are relative to strong.");
+  CLI::App app("Trains with default settings in virtual time. Times and losses are relative to strong.");
   app.option_defaults()->always_capture_default()->delimiter(',');
   app.add_option("file", arguments.file, "The interactions")->required()->delimiter('\0');
+  app.add_option("--model", arguments.model, "Implicit ALS, softmax, or SGD on ratings")
+      ->check(CLI::IsMember({"als", "softmax", "sgd"}));
   app.add_option("--workers", arguments.workers, "The number of workers")->check(CLI::Range(2, 64));
   app.add_option("--seeds", arguments.seeds, "The number of runs of each method in each scenario");
   app.add_option("--first-seed", arguments.first_seed, "The seed of the first run");

@@ -92,15 +92,6 @@ class PlotDrawer {
     add(Kind::kMute, kGroupHorizon, ~victim(), victim());
     lose_victim_within(2 * kGroupLimits.dead_after);
   }
-  void dead_link() {
-    if (one_in(8)) plot_.ranks = 18;
-    const RankMask other = victim(1 + below(plot_.ranks - 1));
-    add(Kind::kDeadLink, kGroupHorizon, victim(), other);
-    lose_victim_within(2 * kGroupLimits.dead_after);
-    if (one_in(2)) return;
-    add(Kind::kDeadLink, kGroupHorizon, other, victim());
-    plot_.may_be_lost = std::max(victim(), other);
-  }
   void no_witness() {
     plot_.ranks = 2;
     plot_.launchers_witness = false;
@@ -213,7 +204,6 @@ GroupPlot PlotDrawer::draw() {
                               std::pair("one observer after another", &PlotDrawer::one_observer_after_another),
                               std::pair("one-way cut", &PlotDrawer::one_way_cut),
                               std::pair("deaf", &PlotDrawer::deaf),
-                              std::pair("dead link", &PlotDrawer::dead_link),
                               std::pair("no witness", &PlotDrawer::no_witness),
                               std::pair("cut pair", &PlotDrawer::cut_pair),
                               std::pair("accuser of all", &PlotDrawer::accuser_of_all),

@@ -26,10 +26,9 @@ struct Incident {
     kKill,
     kFreeze,  ///< stopped, or starved
     kStall,
-    kReset,     ///< of connections, which come back
-    kMute,      ///< `others` do not hear `ranks`
-    kCut,       ///< nor the other way
-    kDeadLink,  ///< no factors of `ranks` reach `others`, though beats do
+    kReset,  ///< of connections, which come back
+    kMute,   ///< `others` do not hear `ranks`
+    kCut,    ///< nor the other way
     kStoreAway,
     kStoreFlaky,  ///< writes are lost or land late, answers are lost or come late
     kWatchHangs,

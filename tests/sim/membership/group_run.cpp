@@ -20,8 +20,6 @@ class GroupRun final : public GroupDrivers {
   std::optional<std::string> run();
 
  private:
-  /// The first member whose factors do not reach `rank`, if any.
-  [[nodiscard]] RankLife unlinked_from(Rank rank, const Roster& roster) const;
   [[nodiscard]] GroupProcess& process_of(RankLife life) {
     return *std::ranges::find(processes_, life, &GroupProcess::life);
   }
@@ -39,13 +37,6 @@ class GroupRun final : public GroupDrivers {
   Tick held_up_for_{0};
 };
 
-RankLife GroupRun::unlinked_from(Rank rank, const Roster& roster) const {
-  for (const RosterMember& other : roster.members) {
-    if (other.rank != rank && suffers(Kind::kDeadLink, other.rank, rank)) return {other.rank, other.incarnation};
-  }
-  return {};
-}
-
 /// What a rank's own thread tells its group.
 void GroupRun::follow_work(GroupProcess& process) {
   Member& member = process.member;
@@ -56,7 +47,6 @@ void GroupRun::follow_work(GroupProcess& process) {
     member.rollback_checked(request->name, random_.below(4) == 0 ? "it is damaged" : "");
   const bool is_stalled = now_ < process.stalled_until;
   member.report({0, steps_, 0, 0, is_stalled}, {});
-  member.miss_link(unlinked_from(process.life.rank, roster), times_.stalled_after);
   if (is_stalled) return;
   if (roster.epoch > 1 && plot_.min_ranks > 0 && !process.late_ticket && history_.removed_at(process.life) &&
       random_.below(8) == 0) {
@@ -66,7 +56,7 @@ void GroupRun::follow_work(GroupProcess& process) {
     const auto next = static_cast<RunStage>(static_cast<int>(roster.stage) + 1);
     if (std::exchange(process.advanced_from, roster.epoch) != roster.epoch) member.advance(roster.epoch, next, {});
   } else if (roster.epoch == moves_after_) {
-    member.offer(roster.epoch, RosterChange::kLeased, "a worker is slow", "order", true);
+    member.offer(roster.epoch, RosterChange::kLeased, "a worker is slow", "order");
   } else if (roster.formed == broken_) {
     member.collective_failed(broken_, {FailureKind::kTimeout, "an exchange failed"}, {});
   } else if (random_.below(2) == 0 || now_ >= plot_.trains_until) {
@@ -90,7 +80,7 @@ void GroupRun::work() {
     const GroupProcess& process = process_of({each.rank, each.incarnation});
     if (process.is_gone || suffers(Kind::kCollectivesFail, each.rank)) broken_ = formed_;
     waits = waits || process.member.is_paused() || now_ < process.stalled_until ||
-            process.member.roster().epoch != roster.epoch || unlinked_from(each.rank, roster) != RankLife{};
+            process.member.roster().epoch != roster.epoch;
     is_held_up = is_held_up || now_ < process.frozen_until ||
                  std::ranges::any_of(roster.members, [&](const RosterMember& other) {
                    return other != each && !reaches(each.rank, other.rank);

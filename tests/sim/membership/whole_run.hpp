@@ -1,6 +1,5 @@
-// Simulates a whole asynchronous run in which the loss of a worker ends the run for all. The workers connect, train by
-// messages, compute the result by collectives and publish it. Each has the program's own nodes and `Member`, in virtual
-// time. At most one thing goes wrong.
+// Simulates a whole run in which the loss of a worker ends the run for all. The workers start, train, compute the
+// result and publish it. Each has the program's own `Node` and `Member`, in virtual time. At most one thing goes wrong.
 //
 // All surviving workers must end in time and in the same way. They must blame the worker that has failed, and nobody
 // if none has.

@@ -8,25 +8,18 @@
 #include <vector>
 
 #include "base/random/rng.hpp"
-#include "cluster/async/protocol/asynchronous.hpp"
-#include "cluster/async/replication/membership.hpp"
 #include "cluster/membership/group_end.hpp"
 #include "cluster/membership/roster.hpp"
 #include "sim/membership/group_plot.hpp"
 
 namespace concerto::sim {
 
-/// The address at which every simulated worker listens.
-inline constexpr const char* kWorkerAddress = "10.0.0.1:4711";
-
 enum class Mishap : std::uint8_t {
   kNone,
-  kKilled,     ///< The victim's connections end at once.
-  kFrozen,     ///< The victim sends nothing any more, but its connections stay open.
-  kUnreached,  ///< The victim and the other worker never connect for training.
+  kKilled,  ///< The victim's connections end at once.
+  kFrozen,  ///< The victim sends nothing any more, but its connections stay open.
   kStepFails,
   kStoreLost,         ///< The store refuses all workers for good.
-  kCut,               ///< A connection ends, and a new one is made.
   kStoreRestarts,     ///< The store is silent for a while, and then answers some workers sooner than others.
   kStoreFallsSilent,  ///< The store never answers again, and the victim freezes with it.
   kLeaseEnds,         ///< The victim's lease ends although it goes on sending.
@@ -35,23 +28,19 @@ enum class Mishap : std::uint8_t {
 
 struct WholeRunPlot {
   GroupPlot group;
-  AsynchronousOptions node;  ///< The options of every node, except for its own rank.
-  std::vector<ReplicatedBlock> blocks;
-  Membership record;
+  std::uint32_t epochs = 1;
 
   Mishap mishap = Mishap::kNone;
   Rank victim = 0;
   Rank other = 1;
-  /// The mishap comes `mishap_after` after the last worker has entered `mishap_stage`.
-  RunStage mishap_stage = RunStage::kTraining;
+  /// The time from the start of training to the mishap.
   Tick mishap_after{0};
   /// When a stop is requested, counted from the start of training.
   std::optional<Tick> stop_after;
   RankMask stopped = kEveryRank;  ///< The workers that get the request.
 
-  std::uint32_t queue_length = 0;  ///< How many messages a connection queues.
-  Tick step{0};                    ///< The mean duration of a training step.
-  bool is_slow_end = false;        ///< Each step of `other` after training takes longer than the heartbeat timeout.
+  Tick step{0};              ///< The mean duration of a training step.
+  bool is_slow_end = false;  ///< Each step of `other` after training takes longer than the heartbeat timeout.
 };
 
 [[nodiscard]] WholeRunPlot draw_whole_run_plot(Random random);
@@ -63,14 +52,9 @@ struct WorkerExit {
   std::optional<GroupEnd> end;  ///< Empty if the worker has finished the run.
 };
 
-/// When the events of the plot took place. A time is empty if the run was over first.
-struct WholeRunTimes {
-  std::optional<Tick> mishap;
-  std::optional<Tick> stop;
-};
-
 /// Returns the first promise that is broken by the exits of the workers that were neither killed nor frozen.
-[[nodiscard]] std::optional<std::string> check_exits(const WholeRunPlot& plot, const WholeRunTimes& times,
+/// `mishap` is the time of the mishap, or empty if the run was over first.
+[[nodiscard]] std::optional<std::string> check_exits(const WholeRunPlot& plot, std::optional<Tick> mishap,
                                                      std::span<const WorkerExit> exits);
 
 }  // namespace concerto::sim

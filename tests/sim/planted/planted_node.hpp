@@ -12,13 +12,4 @@ inline bool planted(NodeBug bug) noexcept {
   return bug == planted_node_bug;
 }
 
-/// Likewise for a protocol with a list of its own, whose first value is no bug.
-template <class Bug>
-inline Bug planted_of{};
-
-template <class Bug>
-bool planted(Bug bug) noexcept {
-  return bug == planted_of<Bug>;
-}
-
 }  // namespace concerto
