@@ -1,5 +1,5 @@
-// Stores the rows of one factor matrix in the backend and on the host. Both the synchronous and the asynchronous
-// trainer use it. A row's "rate" is its accumulator for the adaptive learning rate of SGD.
+// Stores the rows of one factor matrix in the backend and on the host. A row's "rate" is its accumulator for the
+// adaptive learning rate of SGD.
 #pragma once
 
 #include <algorithm>

@@ -51,7 +51,7 @@ struct RunFacts {
   std::vector<std::pair<double, double>> consistency_index;  ///< (seconds, C)
   double compute_seconds_of_first = 0.0;                     ///< of rank 0
   std::uint64_t bytes_sent_by_first = 0;
-  std::string decisions{};  ///< JSON: `changes`, `leases`, `sentinel` and `hot_rows`, as the report has them
+  std::string decisions{};  ///< JSON: `changes`, `leases` and `sentinel`, as the report has them
 };
 
 enum class Ended : std::uint8_t {
@@ -131,7 +131,7 @@ inline constexpr double kMostPacingError = 0.05;
 inline constexpr std::size_t kGridPoints = 120;
 inline constexpr std::size_t kFinePoints = 40;
 
-/// A plain level from start to end: no control, no leases, no hot rows.
+/// A plain level from start to end: no control and no leases.
 [[nodiscard]] bool is_fixed(const LevelRecord& level);
 
 /// The fraction by which the runs of a case may miss the baseline's final metric.

@@ -11,7 +11,7 @@
 namespace concerto {
 
 /// Raised when a field changes its meaning or goes away; new fields do not raise it.
-inline constexpr int kReportSchemaVersion = 2;
+inline constexpr int kReportSchemaVersion = 3;
 
 /// Sum over epochs, and the median without the first epoch (of the first alone where there is no other).
 [[nodiscard]] double train_seconds(const std::vector<EpochRecord>& epochs);

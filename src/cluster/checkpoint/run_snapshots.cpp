@@ -77,10 +77,10 @@ RunSnapshots::PendingSnapshot& RunSnapshots::begin_snapshot(std::uint64_t turn, 
 
 void RunSnapshots::take(const StateView& state) {
   const std::uint32_t epoch = state.course.epoch;
-  if (sequence_number(epoch, true) <= last_sequence_) return;
+  if (sequence_number(epoch) <= last_sequence_) return;
   // Wait for the previous checkpoint, so that two copies of the state are not in memory at once.
   if (ranks_ == 1 && is_busy()) wait();
-  PendingSnapshot& taken = begin_snapshot(sequence_number(epoch, true), state.course);
+  PendingSnapshot& taken = begin_snapshot(sequence_number(epoch), state.course);
   std::vector<StateArray> of_owners;
   for (const StateArray& array : state.arrays) {
     taken.head.tables.push_back({array.name, array.rows, array.width});
@@ -169,13 +169,6 @@ void RunSnapshots::spill(std::uint64_t turn, SnapshotPart& part) {
   } catch (const Error& error) {  // The checkpoint lacks this part, and is never finished.
     log_.warn(std::string("could not write a part of the checkpoint: ") + error.what());
   }
-}
-
-void RunSnapshots::write_blocks(const TrainingCourse& course, std::vector<SnapshotTable> tables, SnapshotPart part) {
-  PendingSnapshot& taken = begin_snapshot(sequence_number(course.epoch, false), course);
-  taken.head.tables = std::move(tables);
-  taken.part = std::move(part);
-  submit_to_writer();
 }
 
 void RunSnapshots::submit_to_writer() {

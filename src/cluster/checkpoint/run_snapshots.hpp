@@ -98,23 +98,7 @@ class RunSnapshots final : public StateTaker {
   [[nodiscard]] bool is_last_batch() const noexcept { return gather_.batches.size() <= 1; }
   void finish_gather_batch();
 
-  // For checkpoints in the middle of epochs (block_snapshots.hpp).
   [[nodiscard]] bool is_due(std::uint32_t epoch) const;
-  [[nodiscard]] bool is_busy() const;
-  [[nodiscard]] bool are_writers_known() const noexcept { return are_writers_known_; }
-  [[nodiscard]] bool all_workers_write() const noexcept { return do_all_write_; }
-  /// Returns the absolute path of the folder, which the first member sends to the others.
-  [[nodiscard]] std::string folder() const;
-  /// Returns true if this worker can access the first member's `folder`, and then prepares to write its own rows there.
-  [[nodiscard]] bool try_access_folder(const std::string& folder);
-  /// Decides which workers write, given that `blind` members cannot access the folder.
-  void choose_writers(std::uint64_t blind);
-  /// Writes and empties `part` now if it is large. Called on the first member while it collects all rows for
-  /// `write_blocks`.
-  void spill_blocks(std::uint32_t epoch, SnapshotPart& part) { spill(sequence_number(epoch, false), part); }
-  /// Starts writing this worker's part of a checkpoint. Call this only if `is_busy` is false. On workers other than the
-  /// first, only the epoch and `part` are used.
-  void write_blocks(const TrainingCourse& course, std::vector<SnapshotTable> tables, SnapshotPart part);
 
   /// Waits until this process's parts are durable.
   void wait();
@@ -149,11 +133,15 @@ class RunSnapshots final : public StateTaker {
     std::deque<Batch> batches;
     std::vector<float> all;
   };
-  /// Returns the sequence number of a checkpoint. An asynchronous checkpoint of `epoch` is ordered before the
-  /// checkpoint at the end of that epoch.
-  [[nodiscard]] static std::uint64_t sequence_number(std::uint32_t epoch, bool is_at_its_end) {
-    return 2 * std::uint64_t{epoch} + (is_at_its_end ? 1 : 0);
-  }
+  /// Returns the sequence number of a checkpoint. Stored checkpoints with even numbers are from the middle of an epoch.
+  [[nodiscard]] static std::uint64_t sequence_number(std::uint32_t epoch) { return 2 * std::uint64_t{epoch} + 1; }
+  [[nodiscard]] bool is_busy() const;
+  /// Returns the absolute path of the folder, which the first member sends to the others.
+  [[nodiscard]] std::string folder() const;
+  /// Returns true if this worker can access the first member's `folder`, and then prepares to write its own rows there.
+  [[nodiscard]] bool try_access_folder(const std::string& folder);
+  /// Decides which workers write, given that `blind` members cannot access the folder.
+  void choose_writers(std::uint64_t blind);
   [[nodiscard]] std::optional<TrainingState> acquire_folder(const NeededRows& needed);
   void take_folder_over();
   void restart_interval_from_disk();

@@ -129,7 +129,7 @@ std::optional<TrainingState> RunSnapshots::begin_alone(const HeldOut* validation
   origin_.data = describe_training_data(train_, validation != nullptr ? validation->entries() : 0,
                                         digest_of_users(train_.by_user(), validation, {}, pool_));
   std::optional<TrainingState> state = acquire_folder({});
-  restart_interval(sequence_number(origin_.resumed_epoch, true));
+  restart_interval(sequence_number(origin_.resumed_epoch));
   return state;
 }
 
@@ -160,7 +160,7 @@ void RunSnapshots::broadcast_state(Rank root, const std::string& name, const Nee
     rows ? distribute_rows(root, name, side, *rows, *state, steps)
          : broadcast_state_rows(steps, root, *state, side, {0, state->of(side).factors.rows()});
   }
-  restart_interval(sequence_number(state ? state->course.epoch : 0, true));
+  restart_interval(sequence_number(state ? state->course.epoch : 0));
 }
 
 /// Gives each worker the rows of `side` that it needs. If `root` is 0 and all workers share the checkpoint directory,

@@ -97,7 +97,7 @@ void RunSnapshots::take_folder_over() {
 /// could postpone checkpoints forever.
 void RunSnapshots::restart_interval_from_disk() {
   const std::optional<Snapshot> newest = newest_manifest(path_);
-  restart_interval(sequence_number(newest ? newest->head.epoch : 0, true));
+  restart_interval(sequence_number(newest ? newest->head.epoch : 0));
   const std::int64_t since = std::max(origin_.began, newest ? newest->finished : 0);
   last_time_ -= std::chrono::seconds(std::max<std::int64_t>(0, std::time(nullptr) - since));
 }

@@ -64,7 +64,7 @@ struct ReplicationFacts {
   LevelControlFacts level_control{};
   SentinelFacts sentinel{};
   std::optional<LeaseFacts> leases{};
-  std::optional<CriticalPath> critical_path;  ///< Set only for synchronous jobs whose workers never changed.
+  std::optional<CriticalPath> critical_path;  ///< Set only for strong jobs whose workers never changed.
   bool is_partitioned = false;
   Side partitioned_side = Side::kUsers;
   /// The reporting worker's predicted peak memory for the fewest workers that the job has had, but at least as many as

@@ -1,5 +1,5 @@
-// Decides between the epochs of synchronous training whether blocks of users should move from slow workers to fast
-// ones. It is a pure state machine, so all workers reach the same decision from the same measurements.
+// Decides between epochs whether blocks of the home side should move from slow workers to fast ones. It is a pure state
+// machine, so all workers reach the same decision from the same measurements.
 #pragma once
 
 #include <cstdint>

@@ -1,6 +1,5 @@
-// Serves a synchronous worker's own blocks to readers of the running job. The blocks are those of the last completed
-// epoch, whose state survives the loss of any one worker. Steps write into the factor matrices, so the blocks are
-// copied, but only while a reader is connected.
+// Serves a worker's own blocks to readers of the running job. The blocks are those of the last completed epoch. Steps
+// write into the factor matrices, so the blocks are copied, but only while a reader is connected.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // The requests that readers of a running job send to its workers, and the replies. A worker answers only for blocks
-// that it owns, and returns only stable versions. It declines any other request, and the reader then asks again.
+// that it owns, and only from completed epochs. It declines any other request, and the reader then asks again.
 #pragma once
 
 #include <cstddef>

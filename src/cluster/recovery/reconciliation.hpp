@@ -1,5 +1,5 @@
-// The exchange that the members of a view perform before synchronous training resumes. They tell each other which block
-// versions they hold, and carry out the resulting plan (recovery.hpp).
+// The exchange that the members of a view perform before training resumes. They tell each other which block versions
+// they hold, and carry out the resulting plan (recovery.hpp).
 #pragma once
 
 #include <cstdint>

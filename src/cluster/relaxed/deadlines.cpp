@@ -18,7 +18,7 @@ constexpr double kLeastMarginSeconds = 0.03;
 constexpr double kOwnStallSeconds = 0.25;
 constexpr double kKeepAliveSeconds = 1.0;
 /// Iterations without some worker count for at most so many epochs, or it would come back to a job that is over.
-constexpr double kMostEpochsWithoutWorker = 1.0;
+constexpr double kMostEpochsWithoutWorker = 2.0;
 
 /// Returns whether a piece shows that its sender has done work whose staleness the level limits. A part of SGD shows it
 /// by its version, because a skipped part is passed on too, and only its next holder gets a payload.
@@ -191,6 +191,12 @@ bool Deadlines::may_leave_behind(const Peer& peer) const {
   const bool is_guarded = options_.sentinel_seconds > 0.0;
   if (options_.waits_for_all || is_full_iteration() || is_unconfirmed(peer)) return false;
   if (epochs_.is_called() && !planted(NodeBug::kIgnoreCall)) return false;
+  // Iterations that do not count would overfit with SGD, whose number of epochs is part of its regularization.
+  if (!job_.has_two_sweeps && epochs_.progress() - peer.last_counted > kMostEpochsWithoutWorker) return false;
+  // A worker that owes only its tally is within any bound, but without the tally the workers count different epochs.
+  if (most_misses(Side::kUsers) == 0 && most_misses(Side::kItems) == 0) return false;
+  // Iterations that count for nothing would let SGD overfit the others' users at a learning rate that does not decay.
+  if (!job_.has_two_sweeps && epochs_.progress() - peer.last_counted > kMostEpochsWithoutWorker) return false;
   return is_guarded ? std::ranges::min(options_.most_misses) == kAnyMisses : is_within_bound(peer);
 }
 

@@ -27,7 +27,7 @@ bool Deadlines::must_do(const PieceSlot& slot) const {
   const auto last = done_.find(slot);
   if (last == done_.end()) return is_full_iteration();
   const double most_epochs = std::max(2.0, job_.epochs / 15.0);
-  return is_full_iteration() || epochs_.progress() - last->second.progress >= most_epochs ||
+  return is_full_iteration() || (slot.pass == 0 && epochs_.progress() - last->second.progress >= most_epochs) ||
          (lag_of(slot, last->second.iteration) > most_misses(side()) && !planted(NodeBug::kSkipBeyondBound));
 }
 

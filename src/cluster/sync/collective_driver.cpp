@@ -297,7 +297,10 @@ void Driver::install_pieces(const InstallRows& e) {
 void Driver::compare_speeds(const InstallRows& e) {
   std::vector<double> seconds;
   for (const Piece& piece : e.pieces.value()) {
-    if (piece.slot.kind == RoundKind::kTally && piece.is_current) seconds.push_back(piece.tally.seconds);
+    if (piece.slot.kind != RoundKind::kTally || !piece.is_current) continue;
+    seconds.push_back(piece.tally.seconds);
+    if (piece.sender == run_.node.rank && run_.watch.meter != nullptr)
+      run_.watch.meter->record_pass(piece.tally.share / run_.node.ranks);
   }
   if (!run_.rebalances || wants_rebalancing_ || seconds.size() < run_.node.ranks) return;
   EpochRecord record;
@@ -435,7 +438,7 @@ void Driver::perform(const DecideEpoch& e) {
         bytes_before_ += outcome_.bytes_sent.back();
         if (monitor::WorkerMeter* const meter = run_.watch.meter) {
           meter->record_bytes_sent(outcome_.bytes_sent.back());
-          meter->record_pass(1.0 / run_.node.ranks);
+          if (!mail_) meter->record_pass(1.0 / run_.node.ranks);
         }
         if (run_.on_epoch) run_.on_epoch(outcome_.epochs.back());
         if (mail_ && trainer_.is_closing()) node_.deadlines()->epochs().close();

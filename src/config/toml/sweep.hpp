@@ -13,7 +13,7 @@
 
 namespace concerto {
 
-/// For SweepLimit::against: in each repeat the fastest level that has no control, no leases and no hot rows.
+/// For SweepLimit::against: in each repeat the fastest level that has no control and no leases.
 inline constexpr std::string_view kBestFixed = "best-fixed";
 
 /// What the time to the target must be at most, as a multiple of another level's in the same repeat.

@@ -10,7 +10,7 @@
 //   eventual    Items are served from the local copy. So is a cached user, unless a newer version is known and
 //               can be fetched quickly.
 //
-// Workers hand out only stable versions (see cluster/reads), so the loss of one worker never rolls back served factors.
+// Workers hand out only the rows of completed epochs (see cluster/reads).
 #pragma once
 
 #include <atomic>

@@ -73,7 +73,6 @@ inline constexpr auto kSupportTable = [] {
       {"solver.negatives", {kNo, kNo, kNo, kYes}},
       {"compute.gather", {kYes, kOnGpu, kIgnored, kWithBf16}, "bf16"},
       {"replication.collective", {kYes, kNo, kNo, kYes}, "grams"},
-      {"replication.users.hot.rows", {kYes, kYes, kNo, kYes}},
   });
 }();
 

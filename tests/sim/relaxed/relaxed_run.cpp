@@ -295,7 +295,8 @@ void RelaxedRun::begin_standstill() {
     const std::uint32_t iterations = deadlines(other).iteration();
     const double progress = deadlines(other).epochs().progress();
     at(now_ + length, [this, other, iterations, progress] {
-      promise(deadlines(other).iteration() >= iterations + 8, "eventual waits for a worker that stands still");
+      const std::uint32_t least = plot_.node.has_two_sweeps ? 8 : 3;  // SGD waits after two epochs.
+      promise(deadlines(other).iteration() >= iterations + least, "eventual waits for a worker that stands still");
       promise(deadlines(other).epochs().progress() <= progress + 4, "the epochs run out while a worker stands still");
     });
   });

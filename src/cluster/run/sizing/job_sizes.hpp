@@ -12,7 +12,7 @@ namespace concerto {
 /// ids.
 [[nodiscard]] std::uint64_t predict_stored_bytes(const WorkerMemory& job, Rank workers);
 
-/// Returns the bytes that a worker sends per epoch. Returns nullopt for SGD and for asynchronous training.
+/// Returns the bytes that a worker sends per epoch. Returns nullopt for SGD.
 [[nodiscard]] std::optional<std::uint64_t> predict_sent_bytes(const WorkerMemory& job, const ShardedOptions& layout);
 
 }  // namespace concerto
