@@ -526,7 +526,7 @@ class Loop {
   const DriveOptions& options_;
   JobServices& services_;
   AsyncRunStore& run_;
-  PeerLink& peers_;
+  LauncherPeerLink& peers_;
   int guard_;
   Descriptor signals_;
   Supervisor supervisor_;

@@ -19,8 +19,8 @@ set(sanitizer_settings ASAN_OPTIONS=detect_stack_use_after_return=0:external_sym
   TSAN_OPTIONS=external_symbolizer_path=${symbolizer})
 
 # These sources are compiled alone, as in cmake/layers.cmake.
-set_source_files_properties(${sources_compiled_alone} conformance/store/store_test.cpp support/allocations.cpp
-  unit/cluster/async/replication/replicator_test.cpp unit/comm/tls/network_test.cpp unit/config/sweep_test.cpp
+set_source_files_properties(${sources_compiled_alone} conformance/store/store_test.cpp
+  unit/comm/tls/network_test.cpp unit/config/sweep_test.cpp
   unit/table/parser/reader_random_test.cpp unit/kernels/cpu/sgd/sgd_epoch_test.cpp
   unit/launcher/options/schedulers_test.cpp unit/launcher/plan_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
@@ -87,19 +87,16 @@ concerto_test(base "unit/base;unit/io")
 concerto_test(table unit/table concerto_data concerto_table)
 concerto_test(data unit/data concerto_data)
 concerto_test(model unit/model concerto_model concerto_data)
-concerto_test(replication "unit/cluster/async/replication;unit/cluster/placement;unit/bench/comm" concerto_cluster_train
-  concerto_replication concerto_data)
-target_sources(replication_test PRIVATE support/allocations.cpp ${PROJECT_SOURCE_DIR}/bench/comm/epoch_cost.cpp)
+concerto_test(replication "unit/cluster/relaxed;unit/cluster/placement;unit/bench/comm" concerto_cluster_train concerto_data)
+target_sources(replication_test PRIVATE ${PROJECT_SOURCE_DIR}/bench/comm/epoch_cost.cpp)
 target_include_directories(replication_test PRIVATE ${PROJECT_SOURCE_DIR}/bench/comm)
-target_link_options(replication_test PRIVATE -Wl,-z,muldefs)  # ThreadSanitizer brings an operator new of its own
-# The simulation of clusters: nodes as they are, over a replicator in which bugs can be planted.
+# The simulation of clusters: the state machines, compiled so that bugs can be planted in them.
 concerto_sources(sim_sources tests/sim)
 add_executable(concerto-sim ${sim_sources} ${state_machines})
 concerto_precompile(concerto-sim -O1)
 target_include_directories(concerto-sim PRIVATE ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/sim/planted)
 target_compile_options(concerto-sim PRIVATE -Wno-conversion)
-target_link_libraries(concerto-sim PRIVATE concerto_cluster_train concerto_train concerto_kernels_reference concerto_model concerto_data
-  concerto_base fmt::fmt CLI11::CLI11)
+target_link_libraries(concerto-sim PRIVATE concerto_comm concerto_base fmt::fmt CLI11::CLI11)
 # Two halves, for two cores; with a sanitizer a seed takes twenty times as long. It ends with what it found.
 set(sim_seeds 1000)
 set(planted_seeds 10000)
@@ -114,19 +111,14 @@ if(planted_seeds GREATER 0)
   add_test(NAME sim_planted COMMAND concerto-sim --planted --seeds ${planted_seeds})
   set_tests_properties(sim_planted PROPERTIES PROCESSORS 2)
 endif()
-file(GLOB scenarios CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/scenarios/*.scenario)
-foreach(scenario ${scenarios})
-  get_filename_component(name ${scenario} NAME_WE)
-  list(APPEND scenario_tests scenario_${name})
-  add_test(NAME scenario_${name} COMMAND concerto-sim --scenario ${scenario})
-endforeach()
 
 # The consistency levels in virtual time, with real arithmetic.
 add_executable(concerto-levels virtual_time/job.cpp virtual_time/main.cpp)
 concerto_precompile(concerto-levels -Og)
 set_target_properties(concerto-levels PROPERTIES UNITY_BUILD OFF)
 target_include_directories(concerto-levels PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(concerto-levels PRIVATE concerto_runtime concerto_cluster_train concerto_load concerto_base CLI11::CLI11)
+target_link_libraries(concerto-levels PRIVATE concerto_runtime concerto_cluster_train concerto_comm_inproc
+  concerto_load concerto_base CLI11::CLI11)
 
 # The store's machine, service and protocol are private headers: its parts are tested one by one, and whole in conformance.
 concerto_test(comm_embedded unit/comm/embedded concerto_comm_embedded concerto_comm)
@@ -135,7 +127,7 @@ concerto_test(comm_tls unit/comm/tls concerto_comm_tls concerto_comm_embedded co
 concerto_test(comm_audit unit/comm/audit concerto_comm_audit nlohmann_json::nlohmann_json)
 concerto_test(comm_etcd unit/comm/etcd concerto_comm_etcd)
 concerto_test(config unit/config concerto_config concerto_data)
-concerto_test(kernels_cuda unit/kernels/cuda concerto_cluster_train concerto_train concerto_kernels_cuda_on_host concerto_kernels_reference
+concerto_test(kernels_cuda unit/kernels/cuda concerto_train concerto_kernels_cuda_on_host concerto_kernels_reference
   concerto_model concerto_data PkgConfig::TOMLPLUSPLUS)
 set_target_properties(kernels_cuda_test PROPERTIES UNITY_BUILD OFF)  # nearly all have the same private names
 set_source_files_properties(unit/kernels/cuda/als/occupancy_test.cpp PROPERTIES COMPILE_OPTIONS -Wno-unknown-pragmas)
@@ -153,12 +145,9 @@ target_sources(launcher_test PRIVATE support/inproc_network.cpp)
 set(cluster_libraries concerto_runtime concerto_cluster_train concerto_comm_inproc concerto_kernels_cpu concerto_kernels_reference)
 set(synchronous_folders unit/cluster/sync unit/cluster/checkpoint unit/cluster/recovery)
 concerto_test(cluster_sync "${synchronous_folders};EXCEPT;unit/cluster/sync/gpu_test.cpp" ${cluster_libraries})
-concerto_test(cluster_async "unit/cluster/async;EXCEPT;unit/cluster/async/replication" ${cluster_libraries})
-concerto_test(cluster_control "unit/cluster;EXCEPT;${synchronous_folders};unit/cluster/async;unit/cluster/placement"
+concerto_test(cluster_control "unit/cluster;EXCEPT;${synchronous_folders};unit/cluster/relaxed;unit/cluster/placement"
   ${cluster_libraries})
-foreach(program cluster_async_test cluster_control_test)
-  target_sources(${program} PRIVATE support/inproc_network.cpp)
-endforeach()
+target_sources(cluster_control_test PRIVATE support/inproc_network.cpp)
 concerto_test(cli "unit/cli;unit/load;unit/machine;unit/recommend;unit/run;EXCEPT;unit/cli/cuda;unit/cli/bench/relay"
   concerto_cli concerto_comm_inproc)
 target_compile_definitions(cli_test PRIVATE CONCERTO_HAS_CHART_JS=$<BOOL:${CONCERTO_CHART_JS}>)
@@ -192,7 +181,7 @@ set(program_rooms concerto_cli concerto_serve concerto_api concerto_bench_runner
   concerto_monitor concerto_http concerto_run concerto_recommend concerto_load concerto_machine)
 list(TRANSFORM program_rooms REPLACE "(.+)" "$<TARGET_FILE:\\1>" OUTPUT_VARIABLE program_files)
 set(emulated_libraries ${program_files} concerto_relay concerto_config concerto_settings concerto_cluster_train concerto_train concerto_node
-  concerto_replication concerto_comm_audit concerto_comm_gloo concerto_comm_nccl concerto_comm_etcd concerto_comm_embedded concerto_comm_tls
+  concerto_comm_audit concerto_comm_gloo concerto_comm_nccl concerto_comm_etcd concerto_comm_embedded concerto_comm_tls
   concerto_comm concerto_kernels_cuda_on_host concerto_kernels_cpu concerto_kernels_reference concerto_model concerto_data
   CLI11::CLI11 spdlog::spdlog)
 concerto_test(cli_cuda unit/cli/cuda ${emulated_libraries})

@@ -13,7 +13,7 @@ endfunction()
 # compute all the time count for two, and the longest begin first. Nothing runs beside those that measure a network, or
 # hold workers to limits of a second.
 set(emulation conformance_cuda_on_host conformance_cuda_on_host_more kernels_cuda_solvers cluster_cuda)
-set_tests_properties(${emulation} conformance sim sim_more cluster_async cluster_sync configs_test container_test
+set_tests_properties(${emulation} conformance sim sim_more cluster_sync configs_test container_test
   firewall_test joining_test outages_test scale_test simulated_gpu_test gpu_defaults_test PROPERTIES PROCESSORS 2)
 # A new build knows no times. This order alternates between tests that compute and tests that wait, so that the
 # processors stay busy, and it leaves the short tests for the end.
@@ -34,7 +34,7 @@ set_tests_properties(comm_tls conformance_channel bench_sweep_test gpu_check_tes
 set_property(TEST container_test kubernetes_test slurm_test ssh_test APPEND PROPERTY LABELS services)
 
 # Whole solvers take long on the simulated GPU, so scripts/test --quick leaves them out.
-set(solver_cases Objectives/CudaAlsLarge* *TrainOnCuda* *MemoryOnCuda* Sgd.* SgdOnCuda.* AsynchronousOnCuda.*)
+set(solver_cases Objectives/CudaAlsLarge* *TrainOnCuda* *MemoryOnCuda* Sgd.* SgdOnCuda.* *HoweverLateItsStreamsAre)
 concerto_cases(kernels_cuda SKIP ${solver_cases})
 concerto_cases(kernels_cuda_solvers RUN ${solver_cases})
 
@@ -111,11 +111,10 @@ if(is_short_sanitizer_run)
     conformance_store comm_nccl kernels_cpu launcher library relay train)
   concerto_cases(model SKIP *EveryFlippedBit* *RemoteWriters*)
   concerto_cases(data SKIP Grouping.InPlace* BuilderTest.GivesTheSameBytes* BuilderTest.MatchesTheIds* BuilderTest.Caps*)
-  concerto_cases(cluster_async SKIP Asynchronous.* *WhatAFullQueueRefuses*)
   concerto_cases(base comm_embedded comm_tls replication serve SKIP RemoteDirectory.ThePointerAlways* *Simulation.*
-    Roles.EveryCell* Placement.* *AllocatesNothing* Ledger.ReadsKeep* Replica.EveryAnswer*)
-  list(REMOVE_ITEM script_tests bad_input_test hot_rows_test ids_test launcher_test lists_test
+    Roles.EveryCell* Placement.* Ledger.ReadsKeep* Replica.EveryAnswer*)
+  list(REMOVE_ITEM script_tests bad_input_test ids_test launcher_test lists_test
     sentinel_test spreadsheet_test values_test versions_test)
   set_target_properties(concerto-sim fake_cudart fake_nccl relay PROPERTIES EXCLUDE_FROM_ALL ON)
-  set_tests_properties(${script_tests} ${scenario_tests} ptxas_budget_test sim PROPERTIES DISABLED ON)
+  set_tests_properties(${script_tests} ptxas_budget_test sim PROPERTIES DISABLED ON)
 endif()

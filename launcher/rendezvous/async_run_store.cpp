@@ -72,8 +72,8 @@ void AsyncRunStore::run_tasks(std::deque<Task>& tasks, const std::stop_token& st
   }
 }
 
-/// Returns true, after a short pause, if the failure is transient. `PeerLink` decides when the store has been silent
-/// for too long.
+/// Returns true, after a short pause, if the failure is transient. `LauncherPeerLink` decides when the store has been
+/// silent for too long.
 bool AsyncRunStore::should_retry(const Result<void>& outcome, const std::stop_token& stop) {
   if (outcome || !may_pass(outcome.failure())) return false;
   serve::sleep_unless_stopped(Tick{100}, stop);

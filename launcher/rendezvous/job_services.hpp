@@ -16,7 +16,7 @@
 namespace concerto {
 
 class AsyncRunStore;
-class PeerLink;
+class LauncherPeerLink;
 class Store;
 
 /// A launcher's place in its job.
@@ -89,7 +89,7 @@ class JobServices {
   /// Likewise.
   [[nodiscard]] virtual Store* store_client() { return nullptr; }
   /// Likewise.
-  [[nodiscard]] virtual PeerLink* peer_link() { return nullptr; }
+  [[nodiscard]] virtual LauncherPeerLink* peer_link() { return nullptr; }
   /// From now on this launcher keeps what launcher 0 has kept, and clears it away in the end. Never waits.
   virtual void inherit_job() {}
   /// The job goes on: nothing is cleared away when this launcher ends.

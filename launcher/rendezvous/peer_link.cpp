@@ -92,9 +92,9 @@ Result<std::set<std::uint32_t>> working_launchers(Store& store) {
   return nodes;
 }
 
-class PeerLink::Impl {
+class LauncherPeerLink::Impl {
  public:
-  Impl(Store& store, const PeerLinkOptions& options)
+  Impl(Store& store, const LauncherPeerLinkOptions& options)
       : store_(store),
         options_(options),
         wake_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
@@ -398,7 +398,7 @@ class PeerLink::Impl {
   }
 
   Store& store_;
-  PeerLinkOptions options_;
+  LauncherPeerLinkOptions options_;
   Descriptor wake_;
   std::string seat_;
   std::string occupant_;
@@ -428,38 +428,39 @@ class PeerLink::Impl {
   std::thread watcher_;
 };
 
-PeerLink::PeerLink(Store& store, const PeerLinkOptions& options) : impl_(std::make_unique<Impl>(store, options)) {}
-PeerLink::~PeerLink() = default;
+LauncherPeerLink::LauncherPeerLink(Store& store, const LauncherPeerLinkOptions& options)
+    : impl_(std::make_unique<Impl>(store, options)) {}
+LauncherPeerLink::~LauncherPeerLink() = default;
 
-void PeerLink::publish_failure(const JobFailure& failure) {
+void LauncherPeerLink::publish_failure(const JobFailure& failure) {
   impl_->publish(kFailureKey, to_json(failure));
 }
 
-void PeerLink::publish_stopping(int signal) {
+void LauncherPeerLink::publish_stopping(int signal) {
   impl_->say("stopping", signal);
 }
 
-void PeerLink::publish_ended() {
+void LauncherPeerLink::publish_ended() {
   impl_->say("ended");
 }
 
-void PeerLink::publish_left() {
+void LauncherPeerLink::publish_left() {
   impl_->say("left");
 }
 
-int PeerLink::wake_descriptor() const noexcept {
+int LauncherPeerLink::wake_descriptor() const noexcept {
   return impl_->wake_descriptor();
 }
 
-std::vector<PeerEvent> PeerLink::take_events() {
+std::vector<PeerEvent> LauncherPeerLink::take_events() {
   return impl_->take_events();
 }
 
-std::uint32_t PeerLink::node() const noexcept {
+std::uint32_t LauncherPeerLink::node() const noexcept {
   return impl_->node();
 }
 
-bool PeerLink::have_all_joined() const noexcept {
+bool LauncherPeerLink::have_all_joined() const noexcept {
   return impl_->have_all_joined();
 }
 

@@ -20,7 +20,7 @@
 
 namespace concerto {
 
-struct PeerLinkOptions {
+struct LauncherPeerLinkOptions {
   std::uint32_t node = 0;
   std::uint32_t nodes = 1;
   std::chrono::milliseconds lost_after{5'000};    ///< a launcher that has not been heard of for so long is lost
@@ -33,15 +33,15 @@ struct PeerLinkOptions {
 };
 
 /// Two threads: one writes, one watches. Publishing is in the order of the calls.
-class PeerLink {
+class LauncherPeerLink {
  public:
   /// `store` outlives it. Error{kIo} where the store does not answer; kBadInput where the seat is taken.
-  PeerLink(Store& store, const PeerLinkOptions& options);
+  LauncherPeerLink(Store& store, const LauncherPeerLinkOptions& options);
   /// Writes what is still to be published and gives the lease back: until the store falls silent, but for a
   /// second where the job has failed. A store that is given up takes no more calls of anybody.
-  ~PeerLink();
-  PeerLink(const PeerLink&) = delete;
-  PeerLink& operator=(const PeerLink&) = delete;
+  ~LauncherPeerLink();
+  LauncherPeerLink(const LauncherPeerLink&) = delete;
+  LauncherPeerLink& operator=(const LauncherPeerLink&) = delete;
 
   void publish_failure(const JobFailure& failure);
   void publish_stopping(int signal);

@@ -39,9 +39,9 @@ void StoreServices::meet_peers(const ServiceOptions& options) {
   const Assignment& assignment = options.assignment;
   const auto [policy, revision] = agree_on_policy(*client_, options);
   const auto silence = is_etcd(assignment.rendezvous) ? std::optional(options.store_silence) : std::nullopt;
-  peers_ = std::make_unique<PeerLink>(
-      *client_, PeerLinkOptions{assignment.node_rank, policy.nodes, options.lost_after, options.join_limit, silence,
-                                options.host, options.pause, options.is_late});
+  peers_ = std::make_unique<LauncherPeerLink>(
+      *client_, LauncherPeerLinkOptions{assignment.node_rank, policy.nodes, options.lost_after, options.join_limit,
+                                        silence, options.host, options.pause, options.is_late});
   seat_ = {policy, peers_->node()};
   job_revision_ = revision;
   run_ = std::make_unique<AsyncRunStore>(*client_, revision,

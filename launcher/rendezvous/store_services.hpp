@@ -22,7 +22,7 @@ class StoreServices : public JobServices {
   [[nodiscard]] JobSeat seat() const final { return seat_; }
   [[nodiscard]] AsyncRunStore* run_link() final { return run_.get(); }
   [[nodiscard]] Store* store_client() final { return client_.get(); }
-  [[nodiscard]] PeerLink* peer_link() final { return peers_.get(); }
+  [[nodiscard]] LauncherPeerLink* peer_link() final { return peers_.get(); }
   [[nodiscard]] std::vector<PeerEvent> take_events() final;
 
  protected:
@@ -38,7 +38,7 @@ class StoreServices : public JobServices {
 
   std::string job_;
   std::unique_ptr<Store> client_;
-  std::unique_ptr<PeerLink> peers_;
+  std::unique_ptr<LauncherPeerLink> peers_;
   Revision job_revision_ = 0;  ///< at which the job's policy was written
 
  private:

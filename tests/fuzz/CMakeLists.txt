@@ -28,6 +28,7 @@ target_link_libraries(store_wire_fuzz PRIVATE concerto_comm_embedded concerto_co
 target_link_libraries(etcd_gateway_fuzz PRIVATE concerto_comm_etcd concerto_base)
 target_link_libraries(join_fuzz PRIVATE concerto_comm_tls concerto_comm concerto_base)
 target_link_libraries(framing_fuzz PRIVATE concerto_comm concerto_base)
+target_link_libraries(peer_message_fuzz PRIVATE concerto_node concerto_base)
 foreach(harness serve_fuzz access_fuzz)
   target_link_libraries(${harness} PRIVATE concerto_serve concerto_runtime concerto_comm_audit concerto_comm_tls concerto_comm
     concerto_model concerto_data concerto_base)

@@ -241,6 +241,7 @@ class SweepCluster {
   static void perform(Worker& w, const TakeResult&) {
     w.lane.emplace_back([&w] { w.node.result_taken(); });
   }
+  static void perform(Worker&, const SendMessage&) { require_of_sweeps(false, "the level strong sends a message"); }
   static void perform(Worker& w, const FinishRun& e) { w.finished_epochs = e.epochs; }
 
   const SweepPlot& plot_;

@@ -62,6 +62,8 @@ class SweepContents {
       case RoundKind::kResults:
         return turn_of(round).results;
       case RoundKind::kPart:
+      case RoundKind::kWideRows:  // The level strong has no such rounds.
+      case RoundKind::kTally:
         break;
     }
     Value& part = parts_[plot_->rotation().part(rank_, step.epoch, step.round)];
@@ -86,6 +88,8 @@ class SweepContents {
       case RoundKind::kResults:
         return apply_results(step.side, round, all);
       case RoundKind::kPart:
+      case RoundKind::kWideRows:  // The level strong has no such rounds.
+      case RoundKind::kTally:
         break;
     }
     const Rotation rotation = plot_->rotation();

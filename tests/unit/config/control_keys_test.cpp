@@ -8,17 +8,20 @@ namespace {
 
 using testing::HasSubstr;
 
-TEST(ControlKeys, OnlyPlainStrongUsesCollectives) {
-  EXPECT_FALSE(parse("").replication.is_asynchronous());
-  for (const std::string one : {"level=bounded", "control=manual", "control=auto", "placement=leased"}) {
-    EXPECT_TRUE(parse("", {"replication." + one}).replication.is_asynchronous()) << one;
+TEST(ControlKeys, SayWhetherAJobMayRelax) {
+  EXPECT_FALSE(parse("").replication.may_relax());
+  EXPECT_FALSE(parse("", {"replication.placement=leased"}).replication.may_relax());
+  for (const std::string one : {"level=bounded", "control=manual", "control=auto", "control=sentinel"}) {
+    EXPECT_TRUE(parse("", {"replication." + one}).replication.may_relax()) << one;
   }
 }
 
 TEST(ControlKeys, SayAtWhichLevelARunStarts) {
   EXPECT_EQ(parse("", {"replication.control=manual"}).replication.level, "strong");
   EXPECT_EQ(parse("", {"replication.control=sentinel"}).replication.level, "eventual");
-  EXPECT_EQ(parse("", {"replication.control=auto", "replication.level=strong"}).replication.level, "bounded");
+  EXPECT_EQ(parse("", {"replication.control=auto", "replication.level=strong"}).replication.level, "eventual");
+  for (const std::string bound : {"replication.level=bounded", "replication.max_lag=3"})
+    EXPECT_EQ(parse("", {"replication.control=auto", bound}).replication.level, "bounded") << bound;
   const Config named = parse("", {"replication.control=sentinel", "replication.level=strong"});
   EXPECT_EQ(parse_config(config_to_toml(named), "again.toml", {}).replication.level, "strong");
 }
@@ -27,18 +30,20 @@ TEST(ControlKeys, ARefusalNamesTheKeyThatIsInTheWay) {
   EXPECT_THAT(error_of("", {"replication.level=auto"}), HasSubstr("did you mean replication.control = \"auto\"?"));
   EXPECT_THAT(error_of("", {"replication.control=auto", "compute.deterministic=true"}),
               HasSubstr("replication.control = \"auto\" depends on timing"));
-  EXPECT_THAT(error_of("", {"replication.placement=leased", "replication.collective=grams"}),
-              HasSubstr("needs replication.placement = \"ring\""));
+  EXPECT_THAT(error_of("", {"replication.placement=leased", "compute.deterministic=true"}),
+              HasSubstr("replication.placement = \"leased\" depends on timing"));
 }
 
-TEST(HotKeys, AreAShareAndALag) {
-  const std::string hot = "[replication.items.hot]\nrows = 0.01\nmax_lag = 1\n";
-  const Config config = parse(hot, {"replication.level=eventual"});
-  EXPECT_EQ(config.replication.items.hot.rows, 0.01);
-  EXPECT_EQ(config.replication.items.hot.max_lag, 1U);
-  EXPECT_THAT(error_of(hot), HasSubstr("run.toml:6: replication.items.hot.rows needs replication.level"));
-  EXPECT_THAT(error_of("", {"replication.items.hot.rows=100"}), HasSubstr("a fraction from 0 to 0.5"));
-  EXPECT_THAT(error_of("", {"replication.items.hot.max_lag=1"}), HasSubstr("needs replication.items.hot.rows"));
+TEST(RemovedKeys, AreRefusedWithTheStepToTake) {
+  for (const std::string key :
+       {"items.hot.rows", "items.hot.max_lag", "users.hot.rows", "users.hot.max_lag", "sentinel.max_loss_gap"}) {
+    EXPECT_THAT(error_of("", {"replication.control=sentinel", "replication." + key + "=1"}),
+                testing::MatchesRegex(".*: replication." + key + " has been removed, because .*; delete it"));
+  }
+  EXPECT_THAT(error_of("[replication.items.hot]\nrows = 0.01\n"),
+              testing::StartsWith("run.toml:5: replication.items.hot has been removed"));
+  EXPECT_THAT(error_of("[replication.sentinel]\nmax_loss_gap = 0.1\n"),
+              testing::StartsWith("run.toml:6: replication.sentinel.max_loss_gap has been removed"));
 }
 
 TEST(PhaseKeys, ComeBackAsTheyWereGiven) {

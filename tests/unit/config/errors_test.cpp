@@ -212,18 +212,14 @@ TEST(ConfigErrors, RequiredKeys) {
             "run.toml: output.model is required: the directory to write the model to");
 }
 
-TEST(ConfigErrors, LevelsButStrongExcludeWhatRestsOnAllDoingTheSame) {
+TEST(ConfigErrors, SomeKeysNeedACertainLevel) {
   const std::string eventual = "[replication]\nlevel = \"eventual\"\n";
   EXPECT_EQ(
       error_of(eventual, {"compute.deterministic=true"}),
       "run.toml:6: replication.level = \"eventual\" depends on timing; compute.deterministic = true needs strong");
-  EXPECT_EQ(error_of(eventual, {"solver.accelerate=true"}),
-            "--set solver.accelerate=true: solver.accelerate needs replication.level = \"strong\"");
-  EXPECT_EQ(error_of(eventual, {"solver.momentum=0.2"}),
-            "--set solver.momentum=0.2: solver.momentum needs replication.level = \"strong\"");
-  EXPECT_EQ(
-      error_of(eventual, {"replication.collective=grams"}),
-      "--set replication.collective=grams: replication.collective = \"grams\" needs replication.level = \"strong\"");
+  for (const std::string setting : {"solver.accelerate=true", "solver.momentum=0.2", "replication.collective=grams",
+                                    "replication.layout=partitioned"})
+    EXPECT_NO_THROW((void)parse(eventual, {setting})) << setting;
   EXPECT_EQ(error_of(eventual, {"replication.max_lag=7"}),
             "--set replication.max_lag=7: replication.max_lag needs replication.level = \"bounded\"");
   EXPECT_EQ(error_of("", {"replication.sample_seconds=0.5"}),
@@ -241,9 +237,9 @@ TEST(ConfigErrors, EightBitsWorkAtEveryLevelButNotWithExactTransfers) {
   const std::string int8 = "[replication]\nprecision = \"int8\"\n";
   for (const std::string level : {"strong", "bounded", "eventual"})
     EXPECT_EQ(parse(int8, {"replication.level=" + level}).replication.precision, "int8");
-  EXPECT_FALSE(parse(int8).replication.is_asynchronous());
-  for (const std::string other :
-       {"compute.deterministic=true", "replication.layout=partitioned", "replication.collective=grams"}) {
+  EXPECT_FALSE(parse(int8).replication.may_relax());
+  EXPECT_EQ(parse(int8, {"replication.layout=partitioned"}).replication.precision, "int8");
+  for (const std::string other : {"compute.deterministic=true", "replication.collective=grams"}) {
     const std::string error = error_of(int8, {other});
     EXPECT_TRUE(error.starts_with("run.toml:6: replication.precision = \"int8\" cannot be combined with " +
                                   other.substr(0, other.find('='))))

@@ -1,4 +1,4 @@
-// Reports of workers, what a history concludes from them, and the estimate of the consistency index.
+// Reports of workers, and what a history concludes from them.
 #include "monitor/job_history.hpp"
 
 #include <random>
@@ -7,7 +7,6 @@
 
 #include <gmock/gmock.h>
 
-#include "cluster/metrics/consistency_index.hpp"
 #include "monitor/job_metrics.hpp"
 #include "monitor/job_page.hpp"
 #include "monitor/worker_meter.hpp"
@@ -35,18 +34,10 @@ WorkerProgress report_of_epoch(std::uint32_t epoch, double time) {
 
 TEST(Progress, IsReadAsItWasWrittenAndDamageIsNeverFatal) {
   const WorkerProgress progress{
-      3,
-      2,
-      "host",
-      1e9,
-      2.5,
-      0.5,
-      7.0,
-      4,
-      1ULL << 40U,
-      123,
-      ReplicaSketch{9, {1.5F}, {-2.0F}, 4.0},
-      RunProgress{5, 9, 1000, 0.25, 1e9, 1e9 - 5, "eventual", false, {{4, {}, {{"rmse", 0.9}}}, {5, 2.0}}}};
+      3,   2,     "host",
+      1e9, 2.5,   0.5,
+      7.0, 4,     1ULL << 40U,
+      123, 0.875, RunProgress{5, 9, 1000, 0.25, 1e9, 1e9 - 5, "eventual", false, {{4, {}, {{"rmse", 0.9}}}, {5, 2.0}}}};
   const std::string bytes = encode_progress(progress);
   EXPECT_EQ(parse_progress(bytes), progress);
   for (std::size_t size = 0; size < bytes.size(); ++size) EXPECT_FALSE(parse_progress(bytes.substr(0, size)));
@@ -121,26 +112,17 @@ TEST(WorkerMeter, FollowsAWorkerThatSlowsDown) {
   EXPECT_DOUBLE_EQ(pace_after(4, 3.0), 6.0);
 }
 
-TEST(ReplicaSketch, EstimatesTheConsistencyIndex) {
-  constexpr std::size_t kWidth = 8;
-  for (unsigned seed = 0; seed < 50; ++seed) {
-    std::mt19937 random(seed);
-    std::normal_distribution<float> normal;
-    std::vector<std::uint32_t> owners(256);
-    std::vector<float> truth(owners.size() * kWidth);
-    for (std::uint32_t& owner : owners) owner = random() % 4;
-    for (float& value : truth) value = normal(random);
-    std::vector<ReplicaSketch> sketches;
-    double exact = 0.0;
-    for (std::uint32_t worker = 0; worker < 4; ++worker) {
-      std::vector<float> replica = truth;
-      for (std::size_t k = 0; k < replica.size(); ++k)
-        replica[k] += owners[k / kWidth] == worker ? 0.0F : 0.1F * normal(random);
-      sketches.push_back(make_replica_sketch(seed, replica, owners, worker));
-      exact += agreement(replica, truth) / 4;
-    }
-    EXPECT_NEAR(estimate_consistency(sketches), exact, 0.25 * (1.0 - exact)) << seed;
-  }
+TEST(JobHistory, AveragesTheConsistencyIndexOverTheMembers) {
+  JobHistory history("job", "");
+  history.record(view_of(1, {{0, 1}, {1, 1}}), 0.0);
+  history.record(WorkerProgress{.rank = 0});
+  EXPECT_FALSE(history.state().consistency);
+  history.record(WorkerProgress{.rank = 0, .time = 1.0, .consistency = 1.0});
+  history.record(WorkerProgress{.rank = 1, .time = 1.0, .consistency = 0.5});
+  EXPECT_EQ(history.state().consistency, 0.75);
+  history.record(view_of(2, {{0, 1}}, RosterChange::kLost, 1), 2.0);
+  history.record(WorkerProgress{.rank = 0, .time = 3.0, .consistency = 0.875});
+  EXPECT_EQ(history.state().consistency, 0.875);
 }
 
 }  // namespace

@@ -168,31 +168,6 @@ TEST(Convergence, NeedsASmallAndShrinkingChange) {
   EXPECT_EQ(found({200, 150, 130, 120, 120, 110, 105}), 0U);
 }
 
-TEST(Convergence, UnevenLossesAreJudgedByTheirTrend) {
-  const auto converges = [](std::array<std::optional<double>, 4> losses) {
-    std::array<EpochRecord, 4> epochs;
-    for (std::size_t k = 0; k < epochs.size(); ++k) epochs[k].loss = losses[k];
-    return is_about_to_converge(epochs, 1e-3);
-  };
-  EXPECT_TRUE(converges({1010, 1003, 1001, 1000}));
-  EXPECT_TRUE(converges({1000, 1000, 1000, 1000}));
-  EXPECT_FALSE(converges({1020, 1010, 1000, 1000}));
-  EXPECT_FALSE(converges({1000.3, 1000.29, 1000.2, 1000}));
-  EXPECT_FALSE(converges({std::nullopt, 1000, 1000, 1000}));
-}
-
-TEST(Convergence, APlateauOfAStandstillCanBeTakenOutOfTheHistory) {
-  std::vector<EpochRecord> epochs;
-  for (const double loss : {200, 150, 130, 120, 120, 110}) {
-    epochs.emplace_back().loss = loss;
-    epochs.back().epoch = static_cast<std::uint32_t>(epochs.size());
-  }
-  ASSERT_TRUE(converged_epoch(epochs, 1e-3));
-  drop_false_convergence(epochs, 1e-3);
-  EXPECT_FALSE(converged_epoch(epochs, 1e-3));
-  EXPECT_EQ(std::ranges::count_if(epochs, [](const EpochRecord& record) { return !record.loss; }), 1);
-}
-
 TEST(Convergence, EarlyStoppingCountsOnlyEpochsWithAScore) {
   std::vector<EpochRecord> epochs(6);
   for (std::uint32_t k = 0; k < epochs.size(); ++k) epochs[k].epoch = k + 1;

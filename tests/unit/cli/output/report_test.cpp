@@ -9,7 +9,6 @@
 
 #include "base/json_text.hpp"
 #include "cli/output/progress.hpp"
-#include "cluster/run/sizing/rank_memory.hpp"
 #include "machine/machine.hpp"
 #include "machine/memory.hpp"
 #include "support/json_values.hpp"
@@ -61,7 +60,7 @@ TEST_F(RunReport, HoldsWhatTheRunSaid) {
     }
     return std::string("absent");
   };
-  EXPECT_EQ(value("schema_version"), "2");
+  EXPECT_EQ(value("schema_version"), "3");
   EXPECT_EQ(value("config.model.rank"), "3");
   EXPECT_EQ(value("final.metrics.recall@20"), "0.25");
   EXPECT_EQ(value("final.loss"), "12.5");
@@ -82,27 +81,24 @@ TEST_F(RunReport, HoldsWhatLevelsButStrongMeasure) {
   };
   EXPECT_TRUE(has("replication.visibility_ms.p50=null"));
   EXPECT_TRUE(has("replication.consistency_index=[]"));
-  EXPECT_TRUE(has("replication.consistency_skew_ms=null"));
   EXPECT_EQ(at("lag/max"), 0.0);
   metrics.lags = {6, 0, 2};
   metrics.blocked_seconds = {0.5, 0.25};
   metrics.compute_seconds = {2.0, 3.0};
-  metrics.bytes_by_kind = {{"put", 100}, {"delta", 0}};
+  metrics.bytes_by_kind = {{"rows", 100}, {"sums", 0}};
   metrics.propagation_p50_ms = 2.0;
   metrics.propagation_p99_ms = 8.0;
   metrics.propagation_samples = 12;
   metrics.consistency_index = {{1.5, 0.875}};
-  metrics.consistency_skew_ms = 0.125;
   EXPECT_TRUE(has("replication.lag.histogram=[6,0,2]"));
   EXPECT_TRUE(has("replication.lag.at_most=[0.75,0.75,1.0]"));
   EXPECT_EQ(at("lag/max"), 2.0);
   EXPECT_TRUE(has("replication.blocked_seconds=[0.5,0.25]"));
   EXPECT_TRUE(has("replication.compute_seconds_of_ranks=[2.0,3.0]"));
-  EXPECT_EQ(at("bytes_by_kind/put"), 100.0);
+  EXPECT_EQ(at("bytes_by_kind/rows"), 100.0);
   EXPECT_EQ(at("visibility_ms/p99"), 8.0);
   EXPECT_EQ(at("visibility_ms/samples"), 12.0);
   EXPECT_TRUE(has("replication.consistency_index=[[1.5,0.875]]"));
-  EXPECT_EQ(at("consistency_skew_ms"), 0.125);
 }
 
 TEST(Report, QuotesForJson) {
@@ -172,17 +168,6 @@ TEST(Memory, TrainingOnAGpuTakesNoWorkingMemoryOfTheHost) {
   EXPECT_GE(predict_training_bytes(shape, 2, "cpu"), 3 * tables);
   EXPECT_GE(predict_training_bytes(shape, 2, "cuda"), 2 * tables);
   EXPECT_LT(predict_training_bytes(shape, 2, "cuda"), 3 * tables);
-}
-
-TEST(Memory, SamplesOfTheConsistencyIndexTakeSoMuchAtMost) {
-  MemoryShape shape;
-  shape.users = 300;
-  shape.items = 100'000;
-  shape.rank = 4;
-  EXPECT_EQ(predict_sampling_bytes(shape), 257U * (300 + 1024) * 4 * 4);
-  shape.users = 100'000;
-  shape.rank = 256;
-  EXPECT_LE(predict_sampling_bytes(shape), std::uint64_t{67} << 20);
 }
 
 TEST(Memory, AShortageOnTheGpuIsSaidInOneSentence) {

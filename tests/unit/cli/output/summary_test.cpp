@@ -50,8 +50,8 @@ TEST(PrintRow, SeparatesALongLabelFromItsValue) {
 TEST(PrintSetting, SeparatesALongKeyFromItsValue) {
   std::ostringstream out;
   print_setting(out, "model.rank", "8");
-  print_setting(out, "replication.sentinel.max_loss_gap", "0.05");
-  EXPECT_EQ(out.str(), "  model.rank                      8\n  replication.sentinel.max_loss_gap  0.05\n");
+  print_setting(out, "a_key_that_is_wider_than_its_column", "0.05");
+  EXPECT_EQ(out.str(), "  model.rank                      8\n  a_key_that_is_wider_than_its_column  0.05\n");
 }
 
 }  // namespace

@@ -241,14 +241,18 @@ TEST_F(TrainingStates, UsersThatWereApartAreMadeAnewNoWorseThanTheyWere) {
 }
 
 TEST_F(TrainingStates, NothingIsSalvagedOfFactorsThatRanAwayUnmeasured) {
-  const test::Case c = cases()["sgd"];
+  test::Case c = cases()["sgd"];
   TrainResult wild = alone(c, {});
   for (RowIndex item = 0; item < wild.items.rows(); ++item) wild.items.row(item)[0] = 1e6F;
+  c.warm_start = WarmStart{&wild.users, &wild.items};
+  c.options.is_warm = true;
+  c.options.learning_rate = 1e-15;  // The factors stay as they are.
+  c.options.evaluate_every = 0;
+  c.options.epochs = 100;
   test::Ranks ranks(c, 2);
-  ASSERT_TRUE(cut_off(ranks, 1));
+  ASSERT_TRUE(cut_off(ranks, 20));
   ShardedTrainer& trainer = *ranks.member(0).trainer;
-  trainer.adopt(wild.users, wild.items, true);
-  trainer.keep_adopted(3);
+  ASSERT_GT(trainer.kept_epoch(), 0U);
   try {
     (void)trainer.salvage();
     ADD_FAILURE() << "it is kept";

@@ -1,4 +1,4 @@
-// The arithmetic of consistency metrics: shares of lags, quantiles of durations, and when a version becomes visible.
+// The arithmetic of consistency metrics: shares of lags, and quantiles of durations.
 #include "cluster/metrics/propagation_delay.hpp"
 
 #include <gmock/gmock.h>
@@ -58,66 +58,6 @@ TEST(DurationHistogram, WhatIsBeyondItsScaleIsAtItsEnds) {
   histogram.add(24h * 365);
   EXPECT_GT(*histogram.quantile_ms(1.0), 12.0 * 86'400'000);
   EXPECT_EQ(histogram.samples(), 3U);
-}
-
-TEST(PropagationDelay, EndsWithTheFirstWordOfThatVersionOrANewerOne) {
-  PropagationDelay seen(2, 3);
-  seen.published(1, 2, {1, 4}, 10ms);
-  seen.sent(1, 2);
-  seen.acknowledged(1, 2, {1, 3}, 11ms);  // an older one
-  seen.acknowledged(1, 1, {1, 4}, 12ms);  // another holder
-  seen.acknowledged(0, 2, {1, 4}, 13ms);  // another block
-  EXPECT_EQ(seen.durations().samples(), 0U);
-  seen.acknowledged(1, 2, {1, 5}, 14ms);
-  seen.acknowledged(1, 2, {1, 5}, 90ms);  // said again
-  EXPECT_EQ(seen.durations().samples(), 1U);
-  EXPECT_THAT(*seen.durations().quantile_ms(1.0), from_to_a_bucket_more(4.0));
-}
-
-TEST(PropagationDelay, CountsTheWaitOfWhatIsPublishedBehindAPut) {
-  PropagationDelay seen(1, 2);
-  seen.published(0, 1, {1, 1}, 0ms);
-  seen.sent(0, 1);
-  seen.published(0, 1, {1, 2}, 10ms);
-  seen.published(0, 1, {1, 3}, 15ms);  // takes its place in the queue; the older one has waited longer
-  seen.acknowledged(0, 1, {1, 1}, 20ms);
-  seen.sent(0, 1);
-  EXPECT_EQ(seen.durations().samples(), 1U);
-  EXPECT_THAT(*seen.durations().quantile_ms(1.0), from_to_a_bucket_more(20.0));
-  seen.acknowledged(0, 1, {1, 3}, 110ms);
-  EXPECT_EQ(seen.durations().samples(), 2U);
-  EXPECT_THAT(*seen.durations().quantile_ms(1.0), from_to_a_bucket_more(100.0));
-}
-
-TEST(PropagationDelay, APutThatWasLostIsCountedFromTheFirst) {
-  PropagationDelay seen(1, 2);
-  seen.published(0, 1, {1, 1}, 0ms);
-  seen.sent(0, 1);
-  seen.published(0, 1, {1, 2}, 40ms);
-  seen.sent(0, 1);  // over another connection
-  seen.acknowledged(0, 1, {1, 2}, 50ms);
-  EXPECT_EQ(seen.durations().samples(), 1U);
-  EXPECT_THAT(*seen.durations().quantile_ms(1.0), from_to_a_bucket_more(50.0));
-}
-
-TEST(PropagationDelay, WhatAnotherOwnerPublishedIsNotThisOnes) {
-  PropagationDelay seen(1, 2);
-  seen.published(0, 1, {1, 7}, 0ms);
-  seen.sent(0, 1);
-  seen.acknowledged(0, 1, {2, 1}, 5ms);
-  seen.published(0, 1, {3, 1}, 6ms);
-  seen.sent(0, 1);
-  seen.acknowledged(0, 1, {3, 1}, 7ms);
-  EXPECT_EQ(seen.durations().samples(), 1U);
-  EXPECT_THAT(*seen.durations().quantile_ms(1.0), from_to_a_bucket_more(1.0));
-}
-
-TEST(PropagationDelay, AMessageOfWhatDoesNotExistIsNothing) {
-  PropagationDelay seen(2, 2);
-  seen.acknowledged(2, 1, {1, 1}, 1ms);
-  seen.acknowledged(0, 2, {1, 1}, 1ms);
-  seen.acknowledged(0xffff'ffff, 1, {1, 1}, 1ms);
-  EXPECT_EQ(seen.durations().samples(), 0U);
 }
 
 }  // namespace

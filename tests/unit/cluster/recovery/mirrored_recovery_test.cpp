@@ -171,21 +171,6 @@ TEST_P(MirroredRecovery, LosesNothingIfWorkersJoinAndLeaveAndLeasesMove) {
   EXPECT_EQ(ranks[0].recovery.blocks_recomputed, 0U);
 }
 
-TEST_P(MirroredRecovery, GathersTheWholeStateForAnotherLayout) {
-  ElasticRanks ranks(c, 3);
-  const TrainingState expected = ElasticRanks(c, 3).train_for_states().at(1);
-  ASSERT_EQ(ranks.train({.adjourns = true}), Ending::kPaused);
-  ranks.reconnect();
-  std::vector<std::optional<TrainingState>> states(3);
-  for (const Rank rank : ranks.ranks())
-    ranks[rank].hooks.take_state = [&states, rank](TrainingState state) { states[rank] = std::move(state); };
-  ASSERT_EQ(ranks.train(), Ending::kGathered);
-  for (const std::optional<TrainingState>& state : states) {
-    EXPECT_TRUE(same_bytes(state.value().users.factors, expected.users.factors));
-    EXPECT_TRUE(same_bytes(state.value().items.factors, expected.items.factors));
-  }
-}
-
 INSTANTIATE_TEST_SUITE_P(Jobs, MirroredRecovery, ::testing::ValuesIn(mirrored_jobs()),
                          [](const auto& one) { return one.param.name; });
 

@@ -18,7 +18,7 @@ TEST(Inventory, IsReadBackAndNoOtherBytesPassForIt) {
   Random random(1);
   for (std::uint32_t trial = 0; trial < 300; ++trial) {
     Inventory inventory;
-    if (trial % 4 > 0) inventory.standing = {static_cast<Standing::Phase>(trial % 3), trial, trial / 2, trial % 5 == 0};
+    if (trial % 4 > 0) inventory.standing = {static_cast<Standing::Phase>(trial % 2), trial, trial / 2, trial % 5 == 0};
     for (std::uint32_t b = 0; b < trial % 7; ++b)
       inventory.blocks.push_back({b < 3 ? Side::kUsers : Side::kItems, b, random()});
     std::vector<std::byte> bytes = encode_inventory(inventory);

@@ -21,8 +21,6 @@ TEST(RunOrigin, ComesBackWholeOrNotAtAll) {
       return bytes;
     };
     const RunOrigin origin{seed / 7.0,
-                           seed,
-                           text(),
                            {draw(), text(), seed + 1, draw(), text(), seed + 2},
                            {seed / 3.0, seed / 5.0, text(), seed + 3, seed % 2 == 0}};
     const std::string bytes = encode_origin(origin);

@@ -21,9 +21,13 @@
 
 #include "concerto/base/error.hpp"
 
+#include "cluster/control/dial.hpp"
+#include "cluster/metrics/relaxed_meter.hpp"
 #include "cluster/placement/range_balancer.hpp"
+#include "cluster/relaxed/piece.hpp"
 #include "cluster/sync/strong_training.hpp"
 #include "comm/communicators.hpp"
+#include "comm/mailbox.hpp"
 #include "comm/nccl/device_collectives.hpp"
 #include "compute/backends.hpp"
 #include "job_cases.hpp"
@@ -31,11 +35,32 @@
 
 namespace concerto::test {
 
+/// Shows each message of a relaxed level before it is posted.
+class TappedMailbox final : public Mailbox {
+ public:
+  explicit TappedMailbox(Mailbox& inner) : inner_(&inner) {}
+  void post(std::vector<Letter> letters) override {
+    for (Letter& letter : letters) {
+      tap(parse_message(letter.head, letter.body).value().first);
+      inner_->post({std::move(letter)});
+    }
+  }
+  std::vector<Letter> take_letters() override { return inner_->take_letters(); }
+  void on_letter(std::function<void()> notify) override { inner_->on_letter(std::move(notify)); }
+  std::optional<Rank> lost_peer() override { return inner_->lost_peer(); }
+  void give_up_on(Rank peer, const std::string& why) override { inner_->give_up_on(peer, why); }
+
+  std::function<void(const PeerMessage&)> tap = [](const PeerMessage&) {};
+
+ private:
+  Mailbox* inner_;
+};
+
 /// Shows each operation's tag before it begins. Expects that sums are given only when replicas have come.
 class TappedCommunicator : public Communicator {
  public:
   TappedCommunicator(Communicator& inner, std::function<void(const OperationTag&)> tap)
-      : inner_(&inner), tap_(std::move(tap)) {}
+      : inner_(&inner), tap_(std::move(tap)), mailbox_(inner.mailbox()) {}
   [[nodiscard]] std::string_view name() const noexcept override { return inner_->name(); }
   [[nodiscard]] Rank rank() const noexcept override { return inner_->rank(); }
   [[nodiscard]] Rank size() const noexcept override { return inner_->size(); }
@@ -54,6 +79,7 @@ class TappedCommunicator : public Communicator {
   OperationHandle receive(const OperationTag& tag, Rank from, std::span<std::byte> buffer) override {
     return receipts_.emplace_back(tapped(tag).receive(tag, from, buffer));
   }
+  TappedMailbox& mailbox() override { return mailbox_; }
   Result<void> wait(const OperationHandle& operation) override { return inner_->wait(operation); }
   void on_change(std::function<void()> notify) override { inner_->on_change(std::move(notify)); }
   void abort(std::string_view reason) noexcept override { inner_->abort(reason); }
@@ -67,6 +93,7 @@ class TappedCommunicator : public Communicator {
   }
   Communicator* inner_;
   std::function<void(const OperationTag&)> tap_;
+  TappedMailbox mailbox_;
   std::vector<OperationHandle> receipts_;
   OperationTag last_;
 };
@@ -95,6 +122,7 @@ struct ElasticCase {
   std::function<std::unique_ptr<Backend>()> backend{};  ///< If it is empty, the workers use the CPU.
   std::optional<WarmStart> warm_start{};                ///< Only the initial workers have it.
   bool is_in_place = false;                             ///< Whether simulated GPUs exchange their own memory.
+  DialSetting levels = kStrongSetting;
 };
 
 /// Asks for the state of every epoch.
@@ -113,6 +141,7 @@ struct RosterFate {
   Rank victim = kNoRank;
   std::function<bool(const OperationTag&)> is_cut_at = nullptr;
   bool adjourns = false;  ///< the last member knows of a newer roster
+  std::function<bool(const PeerMessage&)> is_cut_at_message = nullptr;
 };
 
 inline RosterFate cut_at_operation(Rank victim, std::uint64_t count) {
@@ -146,6 +175,9 @@ class ElasticRanks {
     std::unique_ptr<StrongTraining> training;
     StrongHooks hooks;
     GroupLink group;
+    RelaxedMeter meter{[] { return 0.0; }, 0.0, nullptr};
+    /// It sees what the worker is about to post. While it blocks, the worker is silent.
+    std::function<void(const PeerMessage&)> on_message = [](const PeerMessage&) {};
     std::vector<std::uint32_t> told;       ///< epochs
     std::vector<OperationTag> operations;  ///< Those that it has begun under the last roster.
     RecoveryFacts recovery;                ///< the last
@@ -159,6 +191,7 @@ class ElasticRanks {
   }
 
   [[nodiscard]] std::vector<Rank> ranks() const { return history_.back().ranks(); }
+  [[nodiscard]] std::span<const Roster> history() const { return history_; }
   [[nodiscard]] bool has(Rank rank) const { return lives_.contains(rank); }
   Life& operator[](Rank rank) { return lives_.at(rank); }
 
@@ -173,6 +206,11 @@ class ElasticRanks {
   void lease(std::vector<std::uint32_t> blocks) {
     form().change = RosterChange::kLeased;
     history_.back().order = encode_range_order({std::move(blocks)});
+  }
+  void change_levels(const DialSetting& levels) {
+    form().change = RosterChange::kDialed;
+    history_.back().order = encode_dial_change({{levels, DialCause::kOperator, "a test"}});
+    has_relaxed_ = has_relaxed_ || levels.is_relaxed();
   }
   void roll_back(const std::optional<TrainingState>& to) {
     form().stage = RunStage::kStarting;
@@ -193,15 +231,22 @@ class ElasticRanks {
     on_all([&](Rank rank, Life& life, Communicator& communicator, InprocFaults& faults) {
       life.operations.clear();
       life.error.clear();
-      const auto tap = [&](const OperationTag& tag) {
-        life.operations.push_back(tag);
-        if (rank != fate.victim || was_cut || !fate.is_cut_at(tag)) return;
+      const auto cut_if = [&](const auto& is_cut_at, const auto& event) {
+        if (rank != fate.victim || was_cut || !is_cut_at || !is_cut_at(event)) return;
         was_cut = true;
         faults.cut(communicator.rank());
+      };
+      const auto tap = [&](const OperationTag& tag) {
+        life.operations.push_back(tag);
+        cut_if(fate.is_cut_at, tag);
       };
       const std::unique_ptr<TappedCommunicator> tapped = case_.is_in_place
                                                              ? std::make_unique<InPlaceCommunicator>(communicator, tap)
                                                              : std::make_unique<TappedCommunicator>(communicator, tap);
+      tapped->mailbox().tap = [&](const PeerMessage& message) {
+        life.on_message(message);
+        cut_if(fate.is_cut_at_message, message);
+      };
       GroupLink group = life.group;
       group.is_superseded = [&] { return fate.adjourns && rank == ranks().back(); };
       life.ending = Ending::kInterrupted;
@@ -220,12 +265,15 @@ class ElasticRanks {
     std::vector<TrainResult> results;
     for (auto& [rank, life] : lives_) {
       if (life.ending != Ending::kFinished) throw Error(ErrorCode::kIo, "a member has not finished: " + life.error);
-      const TrainResult& result = results.emplace_back(life.training->finish());
+      TrainResult& result = results.emplace_back(life.training->finish());
       std::vector<std::uint32_t> epochs(result.epochs.size());
       std::ranges::iota(epochs, 1);
       EXPECT_TRUE(std::ranges::equal(result.epochs, epochs, {}, &EpochRecord::epoch));
       EXPECT_EQ(std::mismatch(life.told.rbegin(), life.told.rend(), epochs.rbegin(), epochs.rend()).first,
                 life.told.rend());
+      // Between barriers, each worker adds up the tallies that it has got in time.
+      if (has_relaxed_ && results.size() > 1 && result.epochs.size() == results.front().epochs.size())
+        std::copy(results.front().epochs.begin(), results.front().epochs.end() - 1, result.epochs.begin());
     }
     return join_results(results);
   }
@@ -265,6 +313,7 @@ class ElasticRanks {
     sharding.ranks = founders_;
     sharding.rounds = 3;
     sharding.digest_every = 1;
+    sharding.is_relaxed = founders_ > 1 && case_.levels.is_relaxed();
     return sharding;
   }
 
@@ -279,9 +328,17 @@ class ElasticRanks {
                           {rank, roster.epoch});
     Life& life = lives_[rank];
     if (case_.backend) life.backend = case_.backend();
-    life.training = std::make_unique<StrongTraining>(
-        StrongSetup{*life.backend, *case_.data, case_.held_out, case_.held_out, case_.options,
-                    roster.epoch == 1 ? case_.warm_start : no_warm_start_, sharding_of(rank), case_.replicas});
+    life.training = std::make_unique<StrongTraining>(StrongSetup{*life.backend,
+                                                                 *case_.data,
+                                                                 case_.held_out,
+                                                                 case_.held_out,
+                                                                 case_.options,
+                                                                 roster.epoch == 1 ? case_.warm_start : no_warm_start_,
+                                                                 sharding_of(rank),
+                                                                 case_.replicas,
+                                                                 case_.levels,
+                                                                 {},
+                                                                 {&life.meter}});
     life.hooks.on_epoch = [&life](const EpochRecord& record) { life.told.push_back(record.epoch); };
     life.hooks.on_resumed = [&life](Communicator&, const RecoveryFacts& facts) { life.recovery = facts; };
     life.group.give_up = [&life](const Failure& failure, ErrorReason) { life.error = failure.message; };
@@ -317,6 +374,7 @@ class ElasticRanks {
 
   ElasticCase case_;
   Rank founders_;
+  bool has_relaxed_ = case_.levels.is_relaxed();
   std::optional<WarmStart> no_warm_start_;
   std::vector<Roster> history_;
   std::map<Rank, Life> lives_;

@@ -1,4 +1,4 @@
-// Synchronous jobs on the simulated GPU, with exchanges in its memory or through the host.
+// Jobs on the simulated GPU, with exchanges in its memory or through the host.
 #include <string>
 #include <vector>
 
@@ -8,6 +8,8 @@
 #include "cluster/recovery/lost_blocks.hpp"
 #include "elastic_ranks.hpp"
 #include "ranks.hpp"
+#include "relaxed_jobs.hpp"
+#include "streams.hpp"
 
 namespace concerto::test {
 namespace {
@@ -95,6 +97,48 @@ TEST(JobOnGpus, AMirrorThatDiffersIsNoticedOnTheDevice) {
     if (piece.kind == RoundKind::kResults && piece.to == 1) piece.bytes[1] ^= std::byte{1};
   };
   EXPECT_THAT(error_of(run), ::testing::HasSubstr("items that are owned by rank 0 have different contents on rank 1"));
+}
+
+class RelaxedOnGpus : public ::testing::Test {
+ protected:
+  static ElasticCase case_of(const std::string& solver, const ShardedOptions& layout, std::uint32_t epochs) {
+    ElasticCase c = relaxed_case(solver, layout, epochs, small_data());
+    c.backend = make_gpu;
+    return c;
+  }
+  static void expect_as_good(ElasticCase c, const TrainResult& result, double tolerance) {
+    c.backend = {};
+    expect_near_strong(c, result, at_level_strong(c, 2), small_data().test, tolerance);
+  }
+  void TearDown() override { simt::set_late_streams(false); }
+};
+
+TEST_F(RelaxedOnGpus, GiveTheFactorsOfStrongIfNoLagIsAllowedHoweverLateTheirStreamsAre) {
+  simt::set_late_streams(true);
+  expect_strong_without_lag(case_of("Clicks", {.is_partitioned = true, .wide_above = 4}, 3), 2);
+}
+
+TEST_F(RelaxedOnGpus, GiveTheFactorsOfStrongIfNoLagIsAllowedInEveryLayout) {
+  expect_strong_without_lag(case_of("Cholesky", {}, 4), 2);
+  expect_strong_without_lag(case_of("Cholesky", {.is_partitioned = true, .wide_above = 4, .sums_systems = true}, 4), 2);
+  expect_strong_without_lag(case_of("Softmax", {.is_partitioned = true}, 4), 2);
+}
+
+TEST_F(RelaxedOnGpus, GoOnWithoutASilentWorker) {
+  for (const ElasticCase& c : {case_of("Ratings", {.is_partitioned = true, .wide_above = 4, .sends_changes = true}, 5),
+                               case_of("Sgd", {.is_partitioned = true}, 5)}) {
+    ElasticRanks ranks(c, 2);
+    const SilentWorker silent(ranks, c);
+    expect_as_good(c, to_the_end(ranks), 0.1);
+    EXPECT_TRUE(silent.was_left_behind());
+  }
+}
+
+TEST_F(RelaxedOnGpus, SurviveTheLossOfAWorker) {
+  const ElasticCase c = case_of("Ratings", {.is_partitioned = true, .wide_above = 4, .sends_halves = true}, 4);
+  ElasticRanks ranks(c, 2);
+  ASSERT_EQ(ranks.train(cut_in_sweep(1, sweeps_of(c, 2), 2)), Ending::kInterrupted);
+  expect_as_good(c, to_the_end(ranks), 0.1);
 }
 
 class LossOfAGpu : public ::testing::Test {

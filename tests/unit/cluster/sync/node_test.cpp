@@ -58,7 +58,10 @@ class NodeInSweep {
     node_.sweep_begun(std::move(rounds));
     return effects();
   }
-  std::string finished(std::uint32_t round) { return after(&Node::step_finished, round); }
+  std::string finished(std::uint32_t round) {
+    node_.step_finished({1, Side::kItems, round});
+    return effects();
+  }
   std::string exchanged(std::uint32_t round) { return after(&Node::rows_exchanged, round); }
   std::string installed(std::uint32_t round) { return after(&Node::rows_installed, round); }
   [[nodiscard]] const Node& node() const { return node_; }

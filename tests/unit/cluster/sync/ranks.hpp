@@ -301,6 +301,7 @@ class Ranks {
     m.node.result_taken();
   }
   static void perform(Member&, const FinishRun&) {}
+  static void perform(Member&, const SendMessage&) { ADD_FAILURE() << "the level strong sends no messages"; }
 
   ThreadPool pool_;
   std::vector<std::unique_ptr<Backend>> backends_;

@@ -2,6 +2,7 @@
 // copies that differ are noticed. rotation_test.cpp has SGD, and partitioned_test.cpp has owners and mirrors.
 #include "cluster/sync/sharded.hpp"
 
+#include <exception>
 #include <limits>
 #include <map>
 
@@ -143,9 +144,9 @@ TEST(Sharded, RowsThatAreNotFiniteOnOneRankEndTheRunOnAllAlike) {
     EXPECT_THROW(run.run(), Error);
     EXPECT_EQ(run.member(0).epochs.size(), 1U);
     for (Rank r = 0; r < 3; ++r) {
+      ASSERT_TRUE(run.member(r).error) << "rank " << r << " goes on";
       try {
-        (void)run.member(r).trainer->decide(2);
-        ADD_FAILURE() << "rank " << r << " goes on";
+        std::rethrow_exception(run.member(r).error);
       } catch (const Error& error) {
         EXPECT_THAT(error.what(), HasSubstr("training diverged")) << "rank " << r;
       }

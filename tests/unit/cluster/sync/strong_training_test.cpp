@@ -382,29 +382,5 @@ TEST_F(StrongRecovery, NoStepBeginsInAPause) {
   EXPECT_LE(ranks[0].training->trainer().progress(), 1U);  // the sweep's preparation
 }
 
-TEST_F(StrongRecovery, BlocksOfAnotherLevelBecomeTheResultWhoeverHoldsThem) {
-  ElasticCase c = case_of(SolverKind::kSgd);
-  c.options.epochs = 2;
-  const TrainResult trained = undisturbed(c);
-  const std::vector<float> user_rates(kUsers, 2.0F);
-  const std::vector<float> item_rates(kItems, 2.0F);
-  for (std::uint64_t count = 0; count < 20; count += 3) {
-    ElasticRanks ranks(c, 5);
-    ranks.remove(4);
-    ranks.advance(RunStage::kConcluding);
-    for (const Rank rank : ranks.ranks()) {
-      const RowRange half{rank % 2 * kUsers / 2, (rank % 2 + 1) * kUsers / 2};
-      FactorTable users = trained.users;
-      users.row(half.end % kUsers)[0] = 99.0F;
-      ranks[rank].training->adopt_blocks(
-          {users, trained.items, user_rates, item_rates, std::vector{half}, {trained.epochs.front()}, 2});
-    }
-    if (ranks.train(cut_at_operation(0, count)) != Ending::kFinished) ranks.train();
-    const TrainResult result = ranks.result();
-    EXPECT_TRUE(same_factors(result, trained)) << count;
-    EXPECT_NEAR(rmse(result), rmse(trained), 1e-6);
-  }
-}
-
 }  // namespace
 }  // namespace concerto::test

@@ -2,6 +2,8 @@
 #include "comm/collectives/peer_queues.hpp"
 
 #include <algorithm>
+#include <cstddef>
+#include <memory>
 #include <vector>
 
 #include <gmock/gmock.h>
@@ -17,9 +19,18 @@ class PeerQueuesTest : public ::testing::Test {
   void start(std::uint64_t round, std::span<const std::byte> to, std::span<std::byte> from) {
     queues.start({book.open({}), {{}, OperationRole::kRound, round, to.size(), from.size()}, to, from}, true, false);
   }
-  void hear(const std::vector<std::byte>& message) {
-    std::ranges::copy(message, queues.place_for(MessageKind::kHeader, message.size()).begin());
-    queues.on_received(MessageKind::kHeader);
+  void hear(const std::vector<std::byte>& message, MessageKind kind = MessageKind::kHeader) {
+    std::ranges::copy(message, queues.place_for(kind, message.size()).begin());
+    queues.on_received(kind);
+  }
+  /// Returns the first message of a letter whose body has so many bytes.
+  [[nodiscard]] static std::vector<std::byte> opening_of_letter(std::size_t bytes) {
+    OperationBook senders_book{CommLimits{}};
+    PeerQueues sender(senders_book, 1, 0);
+    sender.post({0, std::vector<std::byte>(3), std::make_shared<std::vector<std::byte>>(bytes)});
+    std::vector<TransportMessage> messages;
+    sender.release(messages);
+    return {messages.front().bytes.begin(), messages.front().bytes.end()};
   }
   std::vector<MessageKind> released() {
     std::vector<TransportMessage> messages;
@@ -71,6 +82,36 @@ TEST_F(PeerQueuesTest, AnOversizedHeaderGetsNoPlace) {
 
 TEST_F(PeerQueuesTest, AHeaderWithoutItsShortPieceIsRejected) {
   hear(encode({{}, OperationRole::kRound, 1, 10, 0}, {}));
+  EXPECT_TRUE(is_rejected());
+}
+
+TEST_F(PeerQueuesTest, ALongLetterLetsHeadersPass) {
+  queues.post({1, {}, std::make_shared<std::vector<std::byte>>(piece)});
+  EXPECT_THAT(released(), ElementsAre(MessageKind::kLetter, MessageKind::kLetterSegment, MessageKind::kLetterSegment));
+  start(1, {}, {});
+  queues.on_sent();
+  queues.on_sent();
+  EXPECT_THAT(released(), ElementsAre(MessageKind::kHeader, MessageKind::kLetterSegment));
+}
+
+TEST_F(PeerQueuesTest, ALetterThatLacksAByteIsRejected) {
+  std::vector<std::byte> message = opening_of_letter(10);
+  message.pop_back();
+  hear(message, MessageKind::kLetter);
+  EXPECT_TRUE(is_rejected());
+  EXPECT_FALSE(queues.has_letters());
+}
+
+TEST_F(PeerQueuesTest, ASegmentWithoutALetterGetsNoPlace) {
+  EXPECT_TRUE(queues.place_for(MessageKind::kLetterSegment, PeerQueues::kSegmentBytes).empty());
+  EXPECT_TRUE(is_rejected());
+}
+
+TEST_F(PeerQueuesTest, ALetterGetsNoPlaceBeforeThePreviousOneIsWhole) {
+  const std::vector<std::byte> message = opening_of_letter(piece.size());
+  hear(message, MessageKind::kLetter);
+  EXPECT_FALSE(is_rejected() || queues.has_letters());
+  EXPECT_TRUE(queues.place_for(MessageKind::kLetter, message.size()).empty());
   EXPECT_TRUE(is_rejected());
 }
 

@@ -35,7 +35,7 @@ class PeerLinkTest : public ::testing::Test {
   struct Launcher {
     std::unique_ptr<Network> network;
     std::unique_ptr<Store> store;
-    std::unique_ptr<PeerLink> link;
+    std::unique_ptr<LauncherPeerLink> link;
     std::vector<std::string> heard;
 
     /// Until so many events have been heard.
@@ -63,9 +63,9 @@ class PeerLinkTest : public ::testing::Test {
     StoreLimits limits;
     limits.call = milliseconds(1'000);
     launcher.store = make_embedded_store(*launcher.network, server_->address(), identity(0), limits);
-    launcher.link = std::make_unique<PeerLink>(
+    launcher.link = std::make_unique<LauncherPeerLink>(
         *launcher.store,
-        PeerLinkOptions{node, nodes, lost_after, join_limit, store_silence, "host", [](const std::string&) {}});
+        LauncherPeerLinkOptions{node, nodes, lost_after, join_limit, store_silence, "host", [](const std::string&) {}});
     return launcher;
   }
 

@@ -82,7 +82,6 @@ TEST(JobLayout, SumsWholeSystemsIfTheSolverNeedsThemOrTheyAreShorterThanTheProdu
 TEST(JobLayout, HasTheLongerSideAtHomeAlsoWithLeasesButNotWithTheSoftmaxLoss) {
   JobOfDegrees job(100, 100'000, 1'000'000);
   job.config.replication.placement = "leased";
-  job.config.replication.leases_between_epochs = true;
   EXPECT_TRUE(job.layout().is_partitioned);
   EXPECT_EQ(job.layout().home, Side::kItems);
   EXPECT_EQ(job_like_netflix().layout().home, Side::kUsers);
@@ -91,15 +90,41 @@ TEST(JobLayout, HasTheLongerSideAtHomeAlsoWithLeasesButNotWithTheSoftmaxLoss) {
   EXPECT_EQ(job.layout().home, Side::kUsers);
 }
 
-TEST(JobLayout, KeepsReplicasForAJobThatChoosesItsLevelUnlessSumsSendLessOrMemoryIsShort) {
-  const auto is_partitioned = [](JobOfDegrees job, Thrift thrift) {
-    job.options.objective.kind = ObjectiveKind::kImplicitUnobserved;
-    job.config.replication.control = "auto";
-    return job.layout(8, thrift).is_partitioned;
-  };
-  EXPECT_TRUE(is_partitioned(job_like_netflix(), 0));
-  EXPECT_FALSE(is_partitioned({100'000, 100'000, 10'000'000}, 0));
-  EXPECT_TRUE(is_partitioned({100'000, 100'000, 10'000'000}, 1));
+TEST(JobLayout, IsThatOfStrongAtEveryLevel) {
+  for (JobOfDegrees job : {job_like_netflix(), JobOfDegrees(100'000, 200'000, 10'000'000)}) {
+    const ShardedOptions strong = job.layout();
+    EXPECT_FALSE(strong.is_relaxed);
+    for (const char* control : {"fixed", "auto", "sentinel"}) {
+      job.config.replication.level = "eventual";
+      job.config.replication.control = control;
+      const ShardedOptions relaxed = job.layout();
+      EXPECT_TRUE(relaxed.is_relaxed && relaxed.is_partitioned) << control;
+      EXPECT_EQ(relaxed.home, strong.home);
+      EXPECT_EQ(relaxed.wide_above, strong.wide_above);
+      EXPECT_FALSE(job.layout(1).is_relaxed);
+    }
+  }
+}
+
+TEST(JobLayout, FetchesMirrorsOnlyAtTheLevelStrongWhichAutoThenTakes) {
+  JobOfDegrees job(1'000'000, 900'000, 500'000'000);
+  job.config.replication.level = "eventual";
+  EXPECT_TRUE(job.layout(8, 3).is_relaxed);
+  EXPECT_EQ(job.layout(8, 3).fetch_rounds, 0U);
+  job.config.replication.control = "auto";
+  const ShardedOptions fetched = job.layout(8, 3);
+  EXPECT_GT(fetched.fetch_rounds, 0U);
+  EXPECT_FALSE(fetched.is_relaxed);
+  EXPECT_TRUE(fetched.is_leased);
+}
+
+TEST(JobLayout, OfAutoOnGpusIsStrongWithLeases) {
+  JobOfDegrees job = job_like_netflix();
+  job.config.replication.level = "eventual";
+  EXPECT_TRUE(job.layout(8, 0, 12e9).is_relaxed);
+  job.config.replication.control = "auto";
+  EXPECT_FALSE(job.layout(8, 0, 12e9).is_relaxed);
+  EXPECT_TRUE(job.layout(8, 0, 12e9).is_leased);
 }
 
 TEST(JobLayout, PartitionsSgdAtEveryLevelWithoutWideRows) {

@@ -61,10 +61,7 @@ struct JobOfShape {
 TEST(JobLayout, KeepsAlsReplicatedWhereASettingNeedsIt) {
   for (const auto& [change, setting] : std::vector<std::pair<void (*)(Config&), std::string>>{
            {[](Config& c) { c.compute.deterministic = true; }, "compute.deterministic"},
-           {[](Config& c) { c.replication.collective = "factors"; }, "replication.collective"},
-           {[](Config& c) { c.replication.control = "auto"; }, "replication.control"},
-
-           {[](Config& c) { c.replication.level = "bounded"; }, "replication.level"}}) {
+           {[](Config& c) { c.replication.collective = "factors"; }, "replication.collective"}}) {
     JobOfShape tall(100'000, 100, 512);
     change(tall.config);
     EXPECT_FALSE(tall.layout(kMostThrift).is_partitioned) << setting;
@@ -120,6 +117,17 @@ TEST(RankMemory, FetchesTheMirrorsIfTheyWouldNotFitAtMinRanks) {
   EXPECT_LE(memory.bytes(fetched, 3), room);
 }
 
+TEST(RankMemory, CountsTheQueuesOfARelaxedLevel) {
+  JobOfShape job(40'000, 40'000, 512);
+  job.config.replication.layout = "replicated";
+  const std::uint64_t strong = job.bytes(4);
+  job.config.replication.level = "eventual";
+  const std::uint64_t halves = job.bytes(4);
+  EXPECT_GT(halves, strong);
+  job.config.replication.precision = "fp32";
+  EXPECT_GT(job.bytes(4), halves);
+}
+
 struct JobOfGuide {
   RowIndex users = 0;
   RowIndex items = 0;
@@ -151,7 +159,7 @@ TEST(RankMemory, GivesTheFiguresOfTheSizingGuide) {
     };
     job.degrees = {even(guide.users), even(guide.items), guide.entries};
     const ShardedOptions layout = job.layout_for(guide.workers, static_cast<std::uint64_t>(guide.limit * 1e9));
-    SCOPED_TRACE(describe_layout(job.config, job.options, layout, job.degrees));
+    SCOPED_TRACE(describe_layout(job.options, layout, job.degrees));
     const auto gigabytes = [](std::uint64_t bytes) { return static_cast<double>(bytes) / 1e9; };
     EXPECT_NEAR(gigabytes(job.bytes(layout, guide.workers)), guide.memory, 0.5);
     EXPECT_NEAR(gigabytes(job.bytes(layout, guide.workers - 1)), guide.memory_after_loss, 0.5);

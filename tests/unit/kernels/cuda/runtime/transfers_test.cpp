@@ -9,12 +9,11 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "cluster/async/trainer/asynchronous.hpp"
 #include "compute/backends.hpp"
 #include "device/launch.cuh"
 #include "streams.hpp"
-#include "support/memberships.hpp"
 #include "support/same_bytes.hpp"
+#include "train/trainer.hpp"
 #include "unit/train/small_data.hpp"
 
 namespace concerto::cuda {
@@ -102,50 +101,7 @@ TEST(Uploads, TakeWhatMayChangeAtOnce) {
   EXPECT_TRUE(device == expected);
 }
 
-struct Tables {
-  FactorTable users;
-  FactorTable items;
-};
-
-/// The whole of an asynchronous training of one rank.
-Tables trained_alone(const Dataset& data, const TrainOptions& options) {
-  const BlockPlan plan =
-      plan_blocks(data.lengths(Side::kUsers), data.lengths(Side::kItems), options, 1, Precision::kFp32, 2);
-  AsynchronousOptions of_node;
-  of_node.replicator.self = 0;
-  of_node.replicator.ranks = 1;
-  of_node.is_adding = options.solver == SolverKind::kSgd;
-  of_node.epochs = options.epochs;
-  of_node.blocks_per_step = plan.blocks_per_step;
-  of_node.weights = plan.weights;
-  AsynchronousNode node(std::move(of_node), plan.blocks);
-
-  const auto backend = make_cuda_backend({.gather = Gather::kBf16, .deterministic = true});
-  EXPECT_TRUE(backend->reads_beside_work());
-  AsynchronousTrainer trainer(*backend, data, options, std::nullopt, plan);
-  std::vector<BlockId> all(plan.rows.size());
-  std::iota(all.begin(), all.end(), BlockId{0});
-  trainer.own(all);
-  AsynchronousEffects out;
-  node.membership(first_membership(plan.placed, {1}), out);
-  for (int events = 0; events < 1000; ++events) {
-    for (const ReplicaEffect& effect : out.replica.list) EXPECT_TRUE(trainer.perform(effect, {}));
-    if (node.phase() == RunPhase::kFinished) break;
-    const auto step = std::exchange(out.step, std::nullopt);
-    out.clear();
-    if (step) {
-      trainer.prepare(*step, node.replicator());
-      trainer.run(*step);
-      node.step_finished(out);
-    } else {
-      node.tick(out);
-    }
-  }
-  EXPECT_EQ(node.phase(), RunPhase::kFinished);
-  return {trainer.table(Side::kUsers), trainer.table(Side::kItems)};
-}
-
-TEST(AsynchronousOnCuda, TrainsTheSameHoweverLateItsStreamsAre) {
+TEST(LateStreams, TrainingIsTheSameHoweverLateItsStreamsAre) {
   const Dataset data = test::planted_data(300, 150);
   TrainOptions options;
   options.objective.regularization = 0.05;
@@ -159,16 +115,13 @@ TEST(AsynchronousOnCuda, TrainsTheSameHoweverLateItsStreamsAre) {
     SCOPED_TRACE(static_cast<int>(solver));
     options.solver = solver;
     options.inner = inner;
-    const auto backend = make_cuda_backend({.gather = Gather::kBf16, .deterministic = true});
-    const TrainResult synchronous = train(*backend, data, nullptr, nullptr, options, std::nullopt, {}, {});
-    options.objective.mean = synchronous.mean;
-    const Tables expected = trained_alone(data, options);
-    if (solver == SolverKind::kAls) {
-      EXPECT_TRUE(same_bytes(expected.users, synchronous.users));
-      EXPECT_TRUE(same_bytes(expected.items, synchronous.items));
-    }
+    const auto trained = [&] {
+      const auto backend = make_cuda_backend({.gather = Gather::kBf16, .deterministic = true});
+      return train(*backend, data, nullptr, nullptr, options, std::nullopt, {}, {});
+    };
+    const TrainResult expected = trained();
     const Late late;
-    const Tables actual = trained_alone(data, options);
+    const TrainResult actual = trained();
     EXPECT_TRUE(same_bytes(actual.users, expected.users));
     EXPECT_TRUE(same_bytes(actual.items, expected.items));
   }

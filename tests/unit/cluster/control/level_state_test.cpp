@@ -1,5 +1,9 @@
 // An operator's words, and what they make of the dial.
-#include "cluster/control/level_change/level_state.hpp"
+#include "cluster/control/level_state.hpp"
+
+#include <optional>
+#include <string>
+#include <variant>
 
 #include <gtest/gtest.h>
 
@@ -30,18 +34,15 @@ TEST(LevelRequest, ChangesOnlyWhatItNames) {
   ReplicationConfig config;
   config.level = "eventual";
   config.max_lag = 5;
-  config.rounds = 4;
-  EXPECT_EQ(initial_level_setting(config).steps[0], 16U);
-  config.control = "manual";
   const auto wish =
-      std::get<DialWish>(interpret_level_request("bounded items -", {initial_level_setting(config)}, false));
+      std::get<DialWish>(interpret_level_request("bounded items -", {initial_level_setting(config)}, std::nullopt));
   EXPECT_EQ(describe(wish.setting), "items bounded (max_lag 5), users eventual");
-  EXPECT_EQ(wish.setting.steps[0], 4U);
 }
 
 TEST(LevelRequest, ForTheSameLevelOnlyTakesTheDialFromTheAutomaticChoice) {
   const auto is_change = [](const char* words, bool is_held, bool is_automatic) {
-    return std::holds_alternative<DialWish>(interpret_level_request(words, {{}, is_held}, is_automatic));
+    const auto automatic = is_automatic ? std::optional(DialSetting{}) : std::nullopt;
+    return std::holds_alternative<DialWish>(interpret_level_request(words, {{}, is_held}, automatic));
   };
   EXPECT_FALSE(is_change("eventual both -", false, false));
   EXPECT_TRUE(is_change("eventual both -", false, true));
@@ -49,6 +50,13 @@ TEST(LevelRequest, ForTheSameLevelOnlyTakesTheDialFromTheAutomaticChoice) {
   EXPECT_TRUE(is_change("auto both -", true, true));
   EXPECT_FALSE(is_change("auto both -", false, true));
   EXPECT_FALSE(is_change("auto both -", true, false));
+}
+
+TEST(LevelRequest, ForAutoRestoresTheLevelsOfAuto) {
+  const DialSetting automatic{{TableLevel{Level::kBounded, 3}, TableLevel{Level::kBounded, 3}}};
+  const auto wish = std::get<DialWish>(interpret_level_request("auto both -", {kStrongSetting, true}, automatic));
+  EXPECT_EQ(wish.setting, automatic);
+  EXPECT_EQ(wish.cause, DialCause::kAuto);
 }
 
 }  // namespace
