@@ -139,7 +139,8 @@ class BenchSweepTest(ProgramTest):
         [case] = results["cases"]
         self.assertEqual(set(case), CASE_KEYS)
         self.assertEqual((case["data"], case["metric"], case["solver"]), ("data", "rmse", "als"))
-        self.assertTrue(case["smaller_is_better"] and case["encrypted"])
+        self.assertTrue(case["smaller_is_better"])
+        self.assertFalse(case["encrypted"], "workers on one machine need no encryption")
         strong, eventual = case["levels"]
         for level in (strong, eventual):
             self.assertEqual(set(level), LEVEL_KEYS)

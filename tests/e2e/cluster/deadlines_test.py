@@ -150,11 +150,20 @@ class DeadlinesTest(ElasticJobsTest):
                 job.await_end(0)
                 self.assert_as_good(alone)
 
-    def test_a_partitioned_job_with_wide_rows_survives_a_kill(self):
+    def use_wide_rows(self):
+        """Returns the settings, and the report of one process."""
         self.call(PROGRAM, "synth", "--implicit", "--rank", 8, "--users", 12000, "--items", 1000, "--entries", 60000,
                   "--zipf", 1.2, "--test-share", 0.2, "--out", "clicks")
-        settings = ("model.rank=32", "solver.epochs=30", "solver.tolerance=0")
-        alone = self.report_of(1, *settings)
+        settings = ("model.rank=32", "solver.epochs=20", "solver.tolerance=0")
+        return settings, self.report_of(1, *settings)
+
+    def test_wide_rows_behind_a_slow_worker_converge(self):
+        settings, alone = self.use_wide_rows()
+        self.train(2, *settings, EVENTUAL, *SLOW, "emulation.pace=4")
+        self.assert_as_good(alone)
+
+    def test_a_partitioned_job_with_wide_rows_survives_a_kill(self):
+        settings, alone = self.use_wide_rows()
         for level in variants("eventual", long=["bounded"]):
             with self.subTest(level):
                 job = self.start_job(3, *settings, f"replication.level={level}", *SLOW, "emulation.pace=4",

@@ -99,7 +99,7 @@ class JobLevelTest(ElasticJobsTest):
         report = self.stop_for_report(job)
         changes = report["replication"]["changes"]
         self.assertEqual([one["users"]["max_lag"] for one in changes], [2, None, 1, 0])
-        self.assertGreater(changes[0]["cost_seconds"], 0)
+        self.assertGreater(changes[-1]["cost_seconds"], 0)
         self.assertEqual([one["change"] for one in report["membership"]["changes"]], ["lost", "joined", "rolled_back"])
 
     def test_an_operator_holds_the_dial_of_an_automatic_run_until_it_is_given_back(self):

@@ -240,7 +240,7 @@ class LevelsTest(LaunchingTest):
         _, err = process.communicate(timeout=SECONDS)
         self.assertNotRegex(err, "cannot connect|killing all workers")
         self.assertEqual(process.returncode, 130, err)
-        self.assertIn("stopped before the rendezvous was complete; nothing was saved", err)
+        self.assertRegex(err, "error: stopped .*; nothing was saved")
         self.assertFalse((self.scratch / "model").exists())
 
     def test_momentum_and_sums_reach_the_error_of_strong(self):

@@ -249,9 +249,11 @@ class NothingSharedTest(SurroundingsTest):
         self.assertRegex(page, r"problem +links .*first.*471[2-9].*\n.* fix: .*firewall")
 
     def test_doctor_counts_free_ports(self):
-        page = self.call(*self.machines.within(0), LAUNCHER, "--nproc-per-node", 2, "--", *DOCTOR,
-                         "--set", "cluster.ports=4712-4712", status=1)
-        self.assertRegex(page, r"problem +ports .*2 workers need up to 2 ports in 4712-4712, which has 1 free\n")
+        holding = ("import socket, subprocess, sys; held = socket.create_server(('', 4712)); "
+                   "sys.exit(subprocess.call(sys.argv[1:]))")
+        page = self.call(*self.machines.within(0), sys.executable, "-c", holding, *DOCTOR,
+                         "--set", "cluster.ports=4712-4712", "--set", "replication.level=eventual", status=1)
+        self.assertRegex(page, r"problem +ports +a worker needs up to 1 port in 4712-4712, which has 0 free\n")
 
 
 if __name__ == "__main__":

@@ -77,7 +77,7 @@ class TooFewWorkersTest(PartitionedSgdTest):
         """Starts three workers with a memory limit that is too low for two. A restart waits for the file go.RANK."""
         self.use_tall_data(40000, 160000)
         self.settings = ("model.rank=512", *settings)
-        self.train(3, *self.settings, "solver.epochs=1")
+        self.start_job(3, *self.settings, "solver.epochs=1").await_end(0)
         self.users_without_data = self.zero_users(rank=512)
         shutil.rmtree(self.scratch / "out/model")
         limit = int(1.15 * self.read_json("report.json")["replication"]["predicted_peak_bytes"])
