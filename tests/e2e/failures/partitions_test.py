@@ -111,24 +111,29 @@ class PartitionsTest(ElasticJobsTest):
         far.await_end(1)
         self.expect_one_model(near, lost=[2, 3])
 
-    def cut_between_ranks(self, ports, evidence, *settings):
+    def cut_between_ranks(self, ports, *settings):
         """Both ranks still reach the store, so no launcher misses either."""
         near, far = self.start_both(1, f"cluster.ports={ports}", *settings)
         while near.await_epoch() < 30:  # training does not wait for the channels of heartbeats
             pass
         self.machines.drop_arrivals(0, 1, ports=ports)
-        near.await_line(f"rank 1 is lost: .*{evidence}")
-        far.await_line("rank 1 was evicted")
-        self.expect_one_model(near, lost=[1])
+        return near, far
 
     def test_a_cut_between_two_ranks_costs_the_higher(self):
-        self.cut_between_ranks("30000-30099", "no heartbeat")
+        near, far = self.cut_between_ranks("30000-30099")
+        near.await_line("rank 1 is lost: .*no heartbeat")
+        far.await_line("rank 1 was evicted")
+        self.expect_one_model(near, lost=[1])
         self.expect_undisturbed_factors()
 
     @long_only
-    def test_so_it_does_where_no_port_is_left_for_heartbeats(self):
-        self.cut_between_ranks("30000-30001", "alive, but no traffic on its data", "replication.level=bounded",
-                               "cluster.dead_after_ms=4000", "cluster.stalled_after_ms=15000")
+    def test_without_a_port_for_heartbeats_it_ends_the_job_with_its_last_epoch(self):
+        near, far = self.cut_between_ranks("30000-30001", "replication.level=bounded", "cluster.dead_after_ms=4000",
+                                           "cluster.stalled_after_ms=15000")
+        near.await_line("are reconnecting: .* has carried nothing")
+        said = near.await_end(1) + far.await_end(1)
+        self.assertIn("all ports in cluster.ports (30000-30001) must be open", said)
+        self.assertIn("was saved to out/model.partial", said)
 
 
 if __name__ == "__main__":
