@@ -2,11 +2,13 @@
 #include <algorithm>
 #include <array>
 #include <cstdio>
+#include <exception>
 #include <optional>
 #include <span>
 #include <sstream>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -83,10 +85,10 @@ std::uint64_t seeds_to_find(NodeBug bug, const Simulation& simulation, std::uint
     planted_node_bug = bug;
     for (std::uint64_t seed = first; seed < first + count; ++seed) {
       const std::string begun = fmt::format("{}\n", seed - first + 1);
-      (void)!write(ends[1], begun.data(), begun.size());
+      std::ignore = write(ends[1], begun.data(), begun.size());
       if (const auto violation = simulation.simulate(seed, false)) {
         const std::string line = fmt::format("! {}\n", *violation);
-        (void)!write(ends[1], line.data(), line.size());
+        std::ignore = write(ends[1], line.data(), line.size());
         _exit(1);
       }
     }
@@ -164,11 +166,7 @@ int run(int argc, char** argv) {
 }  // namespace
 }  // namespace concerto::sim
 
-int main(int argc, char** argv) {
-  try {
-    return concerto::sim::run(argc, argv);
-  } catch (const concerto::Error& error) {
-    std::fprintf(stderr, "concerto-sim: error: %s\n", error.what());
-    return concerto::exit_status(error.code());
-  }
+int main(int argc, char** argv) try { return concerto::sim::run(argc, argv); } catch (const std::exception& error) {
+  (void)std::fprintf(stderr, "concerto-sim: error: %s\n", error.what());
+  return 1;
 }

@@ -195,8 +195,6 @@ bool Deadlines::may_leave_behind(const Peer& peer) const {
   if (!job_.has_two_sweeps && epochs_.progress() - peer.last_counted > kMostEpochsWithoutWorker) return false;
   // A worker that owes only its tally is within any bound, but without the tally the workers count different epochs.
   if (most_misses(Side::kUsers) == 0 && most_misses(Side::kItems) == 0) return false;
-  // Iterations that count for nothing would let SGD overfit the others' users at a learning rate that does not decay.
-  if (!job_.has_two_sweeps && epochs_.progress() - peer.last_counted > kMostEpochsWithoutWorker) return false;
   return is_guarded ? std::ranges::min(options_.most_misses) == kAnyMisses : is_within_bound(peer);
 }
 

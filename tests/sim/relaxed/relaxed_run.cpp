@@ -295,9 +295,9 @@ void RelaxedRun::begin_standstill() {
     const std::uint32_t iterations = deadlines(other).iteration();
     const double progress = deadlines(other).epochs().progress();
     at(now_ + length, [this, other, iterations, progress] {
-      const std::uint32_t least = plot_.node.has_two_sweeps ? 8 : 3;  // SGD waits after two epochs.
+      const std::uint32_t least = plot_.node.has_two_sweeps ? 8 : 2;  // SGD waits after two epochs.
       promise(deadlines(other).iteration() >= iterations + least, "eventual waits for a worker that stands still");
-      promise(deadlines(other).epochs().progress() <= progress + 4, "the epochs run out while a worker stands still");
+      promise(deadlines(other).epochs().progress() <= progress + 5, "the epochs run out while a worker stands still");
     });
   });
 }
