@@ -55,9 +55,7 @@ class Reconciler {
       trainer_->suspend();
       if (has_standing) standing_ = trainer_->standing();
     });
-    // At a relaxed level, workers may be in different epochs, and any recent version of a block will do.
-    const std::uint32_t furthest = std::ranges::max(all_gather_values(steps_, standing_ ? standing_->epoch : 0));
-    if (trainer_->is_relaxed()) trainer_->holdings().relabel_newest(furthest);
+    level_relaxed_versions();
     plan_and_transfer();
     const std::string mine = own_position() == plan_.leader ? trainer_->encode_progress() : "";
     const std::string progress = gather_messages(steps_, std::as_bytes(std::span(mine)))[plan_.leader];
@@ -84,6 +82,17 @@ class Reconciler {
 
  private:
   [[nodiscard]] Rank own_position() const { return steps_.rank(); }
+
+  /// At a relaxed level, workers may be in different epochs, and a block's label does not say that it was solved. Any
+  /// recent version therefore stands for the last complete epoch. With mirrors, the first epoch starts over as under
+  /// strong.
+  void level_relaxed_versions() {
+    const std::uint32_t furthest = std::ranges::max(all_gather_values(steps_, standing_ ? standing_->epoch : 0));
+    const bool starts_over = furthest == 0 && options_->layout.kind == RecoveryLayout::Kind::kMirrored;
+    if (!standing_ || !trainer_->is_relaxed() || starts_over) return;
+    trainer_->holdings().relabel_newest(furthest);
+    trainer_->holdings().drop([furthest](const EpochBlock& block) { return block.epoch > furthest; });
+  }
 
   void plan_and_transfer() {
     std::vector<Inventory> members;

@@ -176,6 +176,8 @@ void Training::restore(const RecoveryPlan& plan, Rank place, Progress progress) 
   kept_.is_mixed = course_.is_unsettled;
   kept_.is_copied = phase_ == Phase::kTraining && kept_.epoch > 0;
   stopped_early_ = should_stop_early();
+  // At a relaxed level, the job may have converged on losses that the leader lacks.
+  if (phase_ == Phase::kOver && !was_stopped_ && !stopped_early_) run_.options.epochs = course_.epoch;
   run_.holdings->drop([&](const EpochBlock& block) { return !std::ranges::binary_search(plan.needs[place], block); });
   for (const Side side : {Side::kUsers, Side::kItems}) restore(side, plan.clocks.at(static_cast<std::size_t>(side)));
   has_backend_kept_ = phase_ != Phase::kTraining;

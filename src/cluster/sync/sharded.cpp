@@ -247,7 +247,8 @@ ReplicaExchange ShardedTrainer::Impl::save_epoch(std::uint32_t epoch, std::span<
   const std::uint32_t oldest = epoch - std::min(epoch, run_.is_in_place() ? kEpochsPerReplica : 1);
   if (run_.sharding.is_relaxed) holdings.relabel_newest(oldest);  // An absent worker sends no new replicas.
   holdings.recycle([&](const EpochBlock& block) { return block.epoch < oldest && block.epoch != best; });
-  if (run_.device == nullptr) {  // A GPU has them in its table, and then in EpochStartCopy.
+  // A GPU has them in its table, and then in EpochStartCopy, unless an epoch can take several iterations.
+  if (run_.device == nullptr || run_.sharding.is_relaxed) {
     const Side other = other_side(run_.sharding.home);
     const RowStore& store = run_.table(other).store;
     holdings.save(blocks_of_owner(run_.plan, other, kNoRank, epoch), store.factors(), store.rates());

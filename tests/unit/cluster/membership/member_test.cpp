@@ -8,7 +8,7 @@
 #include <gtest/gtest.h>
 
 #include "base/random/rng.hpp"
-#include "cluster/control/level_change/dial.hpp"
+#include "cluster/control/dial.hpp"
 #include "comm/run_keys.hpp"
 
 namespace concerto {
@@ -18,7 +18,7 @@ Roster drawn_roster(Random& random) {
   Roster roster;
   roster.formed = 1 + random() % 1000;
   roster.epoch = roster.formed + random() % 3;
-  roster.stage = static_cast<RunStage>(random() % 5);
+  roster.stage = static_cast<RunStage>(random() % 4);
   roster.change = static_cast<RosterChange>(random() % 10);
   for (Rank rank = random() % 9; rank < 20; rank += 1 + random() % 9)
     roster.members.push_back({rank, random(), random() % 2 == 0});
@@ -170,7 +170,7 @@ TEST(MemberOrders, FollowOnlyTheRosterThatTheyWereMadeFor) {
   rank.member.offer(2, RosterChange::kLeased, "second", "c");
   rank.settle();
   EXPECT_EQ(rank.member.roster().epoch, 3U);
-  EXPECT_EQ(rank.member.roster().formed, 1U);
+  EXPECT_EQ(rank.member.roster().formed, 3U);
   EXPECT_EQ(rank.member.roster().order, "b");
   EXPECT_EQ(describe(rank.member.roster()), "leases: rank 3 is slow");
 }
@@ -200,7 +200,7 @@ TEST(MemberOrders, RequestsForALevelWaitInTurnAndHoldUpNoOther) {
   rank.settle();
   EXPECT_THAT(rank.member.records().value(run_keys::answer("a")), ::testing::Pointee(std::string("no")));
   EXPECT_EQ(waiting(), "");
-  rank.member.advance(6, RunStage::kConcluding, "");
+  rank.member.advance(6, RunStage::kPublishing, "");
   EXPECT_EQ(rank.answer_to("level third"), "training has already ended");
 }
 
@@ -217,7 +217,7 @@ TEST(MemberWords, OfTheEndOfARun) {
   EXPECT_EQ(misled.last_words(), "the rendezvous store contains an invalid membership view at run/rosters/0000000003");
 }
 
-TEST(MemberVerdicts, OfADeadLinkTheNewcomerGoesThoughItIsTheLower) {
+TEST(MemberVerdicts, OfABrokenLinkTheNewcomerGoesThoughItIsTheLower) {
   for (const bool is_mutual : {false, true}) {
     LoneMember rank(3, 1);
     rank.lose_first_two();
@@ -228,11 +228,10 @@ TEST(MemberVerdicts, OfADeadLinkTheNewcomerGoesThoughItIsTheLower) {
     joined.members.insert(joined.members.begin(), joined.subject);
     rank.put(run_keys::roster(joined.epoch), encode_roster(joined));
     rank.put(run_keys::suspicion(0, 2, 1), "nothing comes");
-    if (is_mutual) rank.member.miss_link({0, 2}, Tick{30'000});
     for (Tick now{0}; now < Tick{6'000} && rank.member.roster() == joined; now += Tick{100}) {
       rank.member.pass_time(now);
       rank.member.renewed(now, false);
-      rank.member.monitor().heard(0, {.node = {.incarnation = 2}});
+      if (!is_mutual || now == Tick{0}) rank.member.monitor().heard(0, {.node = {.incarnation = 2}});
       rank.settle();
     }
     EXPECT_EQ(rank.member.roster().ranks(), std::vector<Rank>{2}) << is_mutual;

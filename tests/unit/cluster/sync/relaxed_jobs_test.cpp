@@ -89,6 +89,14 @@ TEST_P(RelaxedJobs, SurviveALossAtEveryOperationOfAnIteration) {
   }
 }
 
+TEST_P(RelaxedJobs, GiveAWorkerThatJoinsAfterTheLastEpochTheTrainedRows) {
+  ElasticRanks ranks(c, 3);
+  for (std::uint32_t epoch = 1; epoch <= c.options.epochs; ++epoch)
+    ASSERT_EQ(ranks.train({.adjourns = true}), Ending::kPaused);
+  ranks.join(3);
+  expect_as_good(to_the_end(ranks));
+}
+
 TEST_P(RelaxedJobs, ChangeTheirLevelBetweenEpochs) {
   c.levels = kStrongSetting;
   ElasticRanks ranks(c, 3);
