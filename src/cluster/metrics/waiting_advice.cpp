@@ -33,9 +33,8 @@ std::string waiting_advice(const Config& config, const monitor::JobState& state,
   const double most = busy_fraction(busiest);
   const double typical = busy_fraction(workers[(workers.size() - 2) / 2]);
   if (most >= 0.5) {
-    // At a relaxed level, deadlines shorten the other workers' waits. A smaller difference in busy time therefore
-    // counts too, if the busiest worker's recent speed confirms that it is slow.
-    const bool is_late = !state.run->is_synchronous && most >= std::max(0.75, typical + 0.1) && busiest.slowdown >= 2.0;
+    // At a relaxed level, deadlines shorten the other workers' waits, so the busiest worker's recent speed decides.
+    const bool is_late = !state.run->is_synchronous && most >= 0.75 && busiest.slowdown >= 2.0;
     if (!(most >= 1.8 * typical || is_late) || !can_switch_to_auto(config)) return {};
     return fmt::format(R"(rank {} was slow, and the other workers waited {:.0f}% of the time; )"
                        R"(to balance the load, set replication.control = "auto")",

@@ -27,7 +27,7 @@ bool Deadlines::must_do(const PieceSlot& slot) const {
   const auto last = done_.find(slot);
   if (last == done_.end()) return is_full_iteration();
   const double most_epochs = std::max(2.0, job_.epochs / 15.0);
-  return is_full_iteration() || (slot.pass == 0 && epochs_.progress() - last->second.progress >= most_epochs) ||
+  return is_full_iteration() || epochs_.progress() - last->second.progress >= most_epochs ||
          (lag_of(slot, last->second.iteration) > most_misses(side()) && !planted(NodeBug::kSkipBeyondBound));
 }
 
@@ -39,16 +39,14 @@ bool Deadlines::is_late(std::uint32_t round) const {
   return finished && now_ - *finished > std::max(kLeastGraceSeconds, kGrace * (*finished - solving_since_));
 }
 
-/// A pass of sums is one long step, so a slow worker must leave it out in advance. It spends its time on the first
-/// passes, which decide where the rows converge to. The later ones only set the lengths of the steps.
+/// A pass of sums is one long step, so a slow worker must leave it out in advance. Of several passes, it always does
+/// the first, which decides where the rows converge to. The later ones only set the lengths of the steps.
 bool Deadlines::can_afford_sums(const SweepRound& round) {
   if (speed_ >= kSpeedForAllSums) return true;
   if (round.pass > 0) return false;
-  const auto passes = std::ranges::count_if(rounds_, [&](const SweepRound& other) {
-    return other.kind == RoundKind::kPartialSums && other.block == round.block;
-  });
+  if (std::ranges::contains(rounds_, RoundKind::kResults, &SweepRound::kind)) return true;
   double& credit = done_[slot_of(round)].credit;
-  credit = std::min(credit, 1.0) + speed_ * static_cast<double>(passes);
+  credit = std::min(credit, 1.0) + speed_;
   return credit >= 1.0;
 }
 

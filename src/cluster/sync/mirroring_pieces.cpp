@@ -11,7 +11,8 @@ void MirroringWay::weigh_rounds() {
   const WorkModel model = run_.solver()->work_model();
   const TrainedTable& mine = run_.table(side_);
   for (SweepRound& round : rounds_) {
-    if (round.kind == RoundKind::kPartialSums) round.work = wide_.value().work_of_pass(round.block);
+    if (round.kind == RoundKind::kPartialSums && wide_.value().can_do_without_sums(round.block))
+      round.work = wide_.value().work_of_pass(round.block);
     if (round.kind != RoundKind::kRows) continue;
     std::size_t rows = 0;
     for (const RowRange own : mine.local(own_rows_of(side_, round.block))) {

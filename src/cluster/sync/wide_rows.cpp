@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <numeric>
+#include <ranges>
 #include <utility>
 
 #include "base/system/large_array.hpp"
@@ -161,7 +162,7 @@ void WideRows::exchange_counts(const data::Team& team) {
   const RowsByPeer told = exchange_lists(team, counts);
   std::vector<std::span<const RowIndex>> unread(told.begin(), told.end());
   for (Tile& tile : tiles_) {
-    tile.late_sums = LateSums(own_slice(tile).size());
+    tile.late_sums = LateSums(own_slice(tile).size(), passes_ > 1 ? run_.options.rank : 0);
     for (Rank peer = 0; peer < unread.size(); ++peer) {
       const RowRange asked = tile.from_owners.shape.to[peer];
       tile.late_sums.add_worker(tile.places.host_rows().subspan(asked.begin, asked.size()),
@@ -175,6 +176,17 @@ double WideRows::work_of_pass(std::uint32_t tile) const {
   const RowRange rows = tiles_[tile].rows;
   return run_.solver()->work_model().per_entry / passes_ *
          static_cast<double>(entries_.offsets[rows.end] - entries_.offsets[rows.begin]);
+}
+
+bool WideRows::can_do_without_sums(std::uint32_t tile) const {
+  if (passes_ == 1) return true;
+  const RowRange rows = tiles_[tile].rows;
+  const RowLengths lengths = run_.lengths(side_);
+  const auto solvable = std::ranges::count_if(std::views::iota(rows.begin, rows.end), [&](RowIndex k) {
+    const EntryIndex own = entries_.offsets[k + 1] - entries_.offsets[k];
+    return lengths.count((*rows_)[k]) >= own + LateSums::kInteractionsPerFactor * run_.options.rank;
+  });
+  return 4 * static_cast<std::size_t>(solvable) >= 3 * std::size_t{rows.size()};
 }
 
 void WideRows::skip_sums(const SweepRound& round, BackendFloats& scratch) {

@@ -51,6 +51,8 @@ class WideRows {
 
   // These are for the relaxed levels.
   [[nodiscard]] double work_of_pass(std::uint32_t tile) const;
+  /// Returns whether most rows of a tile can be solved without this worker's sums.
+  [[nodiscard]] bool can_do_without_sums(std::uint32_t tile) const;
   void skip_sums(const SweepRound& round, BackendFloats& scratch);
   [[nodiscard]] LateSums& late_sums(std::uint32_t tile) { return tiles_.at(tile).late_sums; }
   /// Computes the own rows of a tile from the results of its last pass.

@@ -81,6 +81,23 @@ TEST_F(LateSumsTest, ARowWithTooFewInteractionsInAnyPassKeepsItsValueInThatSweep
   EXPECT_EQ(sums.unsolved_rows(), Rows{});
 }
 
+TEST(LateSums, ALateResidualMovesWithThoseThatAreInTime) {
+  const std::vector<RowIndex> places{0};
+  LateSums sums(1, 1);
+  sums.add_worker(places, std::vector<RowIndex>{2});
+  sums.add_worker(places, std::vector<RowIndex>{4});
+  const auto first_pass = [&](const std::vector<float>& of_first, const Payload& of_second) {
+    const Payload given = make_payload(of_first);
+    sums.keep({.payload = given, .sender = 0});
+    if (of_second != nullptr) sums.keep({.payload = of_second, .sender = 1});
+    return sums.complete(0, std::array{given, of_second}, 2);
+  };
+  (void)first_pass({10, 1}, make_payload(std::vector<float>{21, 2}));
+  EXPECT_THAT(first_pass({4, 7}, nullptr), ::testing::ElementsAre(4, 7, 9, 2));
+  EXPECT_THAT(first_pass({1, 7}, nullptr), ::testing::ElementsAre(1, 7, 3, 2));
+  EXPECT_THAT(sums.unsolved_rows(), ::testing::ElementsAre(0)) << "two interactions are too few for an estimate";
+}
+
 TEST(LateSums, ScalesEveryFloatOfARowUnlessLessThanAQuarterTookPart) {
   const std::vector<RowIndex> places{0, 1};
   LateSums sums(2);
