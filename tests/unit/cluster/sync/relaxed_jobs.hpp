@@ -15,6 +15,7 @@
 
 #include "elastic_ranks.hpp"
 #include "job_cases.hpp"
+#include "train/solvers/row_solver.hpp"
 
 namespace concerto::test {
 
@@ -61,13 +62,13 @@ inline void expect_near_strong(const ElasticCase& c, const TrainResult& result, 
   model.expect_true_metrics(test, c.options.metrics, result.final_test);
 }
 
-/// Makes the last worker silent from the beginning of its second iteration, until worker 0 has completed three more.
-/// SGD waits for a worker that has missed an epoch, so there it is only one.
+/// Makes the last worker silent from the first iteration in which it may be left behind, until worker 0 has completed
+/// three more. SGD waits sooner, so there it is only one.
 class SilentWorker {
  public:
   SilentWorker(ElasticRanks& ranks, const ElasticCase& c) {
-    const std::uint32_t from = sweeps_of(c, 1);
-    const std::uint32_t until = sweeps_of(c, c.options.traits().solves_rows ? 4 : 2);
+    const std::uint32_t from = sweeps_of(c, std::max(1U, make_row_solver(c.options)->full_sweep_epochs()));
+    const std::uint32_t until = from + sweeps_of(c, c.options.traits().solves_rows ? 3 : 1);
     ranks[0].on_message = [this](const PeerMessage& message) {
       const std::scoped_lock lock(mutex_);
       furthest_ = std::max(furthest_, message.status.sweep);
