@@ -115,7 +115,7 @@ TEST(WorkerMeter, FollowsAWorkerThatSlowsDown) {
 TEST(JobHistory, AveragesTheConsistencyIndexOverTheMembers) {
   JobHistory history("job", "");
   history.record(view_of(1, {{0, 1}, {1, 1}}), 0.0);
-  history.record(WorkerProgress{.rank = 0});
+  history.record(WorkerProgress{.rank = 0, .run = RunProgress{.level = "eventual", .is_synchronous = false}});
   EXPECT_FALSE(history.state().consistency);
   history.record(WorkerProgress{.rank = 0, .time = 1.0, .consistency = 1.0});
   history.record(WorkerProgress{.rank = 1, .time = 1.0, .consistency = 0.5});
