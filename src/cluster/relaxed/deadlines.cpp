@@ -17,8 +17,11 @@ constexpr double kLeastMarginSeconds = 0.03;
 /// A longer gap between two events means that this process could not run, so it says nothing about the others.
 constexpr double kOwnStallSeconds = 0.25;
 constexpr double kKeepAliveSeconds = 1.0;
+
 /// Iterations without some worker count for at most so many epochs, or it would come back to a job that is over.
-constexpr double kMostEpochsWithoutWorker = 2.0;
+double most_epochs_without_worker(std::uint32_t epochs) {
+  return std::clamp(epochs / 8.0, 1.0, 2.0);
+}
 
 /// Returns whether a piece shows that its sender has done work whose staleness the level limits. A part of SGD shows it
 /// by its version, because a skipped part is passed on too, and only its next holder gets a payload.
@@ -155,7 +158,7 @@ bool Deadlines::end_sweep() {
       peer.last_counted = epochs_.progress();
       peer.patience = 1.0;
     }
-    counts = counts && epochs_.progress() - peer.last_counted <= kMostEpochsWithoutWorker;
+    counts = counts && epochs_.progress() - peer.last_counted <= most_epochs_without_worker(job_.epochs);
   }
   return epochs_.end_iteration(tallies_, counts || planted(NodeBug::kCountStandstill));
 }
@@ -192,7 +195,8 @@ bool Deadlines::may_leave_behind(const Peer& peer) const {
   if (options_.waits_for_all || is_full_iteration() || is_unconfirmed(peer)) return false;
   if (epochs_.is_called() && !planted(NodeBug::kIgnoreCall)) return false;
   // Iterations that do not count would overfit with SGD, whose number of epochs is part of its regularization.
-  if (!job_.has_two_sweeps && epochs_.progress() - peer.last_counted > kMostEpochsWithoutWorker) return false;
+  if (!job_.has_two_sweeps && epochs_.progress() - peer.last_counted > most_epochs_without_worker(job_.epochs))
+    return false;
   // A worker that owes only its tally is within any bound, but without the tally the workers count different epochs.
   if (most_misses(Side::kUsers) == 0 && most_misses(Side::kItems) == 0) return false;
   return is_guarded ? std::ranges::min(options_.most_misses) == kAnyMisses : is_within_bound(peer);
@@ -229,7 +233,7 @@ bool Deadlines::awaits_pieces(std::uint32_t round) {
     peer.is_absent = true;
     peer.has_returned = is_whole_ = false;
     // The epochs stand still until its tally counts, so a worker that keeps coming back too late gets more time.
-    if (epochs_.progress() - peer.last_counted > kMostEpochsWithoutWorker) peer.patience *= 2.0;
+    if (epochs_.progress() - peer.last_counted > most_epochs_without_worker(job_.epochs)) peer.patience *= 2.0;
   }
   return awaits;
 }
