@@ -5,6 +5,8 @@
 #include <cmath>
 #include <numeric>
 
+#include <fmt/format.h>
+
 #include "base/gpu/device_counters.hpp"
 #include "base/json.hpp"
 #include "cluster/metrics/level_names.hpp"

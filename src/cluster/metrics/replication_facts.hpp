@@ -7,6 +7,8 @@
 #include <utility>
 #include <vector>
 
+#include "concerto/base/ids.hpp"
+
 #include "cluster/exchange/critical_path.hpp"
 #include "cluster/metrics/lease_facts.hpp"
 #include "cluster/metrics/level_change_facts.hpp"

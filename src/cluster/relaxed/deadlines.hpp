@@ -58,7 +58,7 @@ class Deadlines {
   bool enter_sweep();
   void set_rounds(std::vector<SweepRound> rounds);
   /// Returns how the step of a round is to be done, or nullopt if it must wait for the sentinel.
-  [[nodiscard]] std::optional<StepOrder> begin_step(std::uint32_t round);
+  [[nodiscard]] std::optional<StepOrder> begin_step(std::uint32_t index);
   /// Queues the pieces of the step that was begun last. `pieces` is by worker, or empty if the step made none.
   void end_step(std::vector<Piece> pieces);
   /// If the oldest round that waits for pieces need wait no longer, returns its number and what it must install.
