@@ -50,12 +50,12 @@ inline constexpr std::array kPrices{
     Price{"drawing negatives, per candidate and anchor", 30.0},
     Price{"a step of SGD, per interaction", 100.0},
     Price{"loading after a move, per interaction", 80.0},
-    Price{"packing in 32 bits, per row", 540.0},
-    Price{"packing in 16 bits, per row", 1360.0},
-    Price{"packing in 8 bits, per row", 1460.0},
-    Price{"unpacking 32 bits, per row", 140.0},
-    Price{"unpacking 16 bits, per row", 320.0},
-    Price{"unpacking 8 bits, per row", 510.0},
+    Price{"packing in 32 bits, per row", 620.0},
+    Price{"packing in 16 bits, per row", 975.0},
+    Price{"packing in 8 bits, per row", 1120.0},
+    Price{"unpacking 32 bits, per row", 145.0},
+    Price{"unpacking 16 bits, per row", 280.0},
+    Price{"unpacking 8 bits, per row", 370.0},
 };
 
 class CostMeter {

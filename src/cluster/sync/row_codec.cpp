@@ -13,6 +13,11 @@ auto row_of(Floats& all, std::size_t k, std::size_t width) {
   return std::span(all).subspan(k * width, width);
 }
 
+template <class Values>
+auto rows_of(Values& all, RowRange rows, std::size_t width = 1) {
+  return std::span(all).subspan(rows.begin * width, rows.size() * width);
+}
+
 }  // namespace
 
 Payload make_payload(std::span<const float> values) {
@@ -36,45 +41,77 @@ std::size_t RowCodec::width(RowEncoding encoding) const noexcept {
   return (bytes + sizeof(float) - 1) / sizeof(float);
 }
 
-std::vector<float> RowCodec::bases(const RowStore& store, std::span<const RowIndex> rows, RowEncoding encoding) const {
-  if (encoding == RowEncoding::kChanges) return copy_to_host(*backend_, store.read_listed(rows).floats());
-  return std::vector<float>(encoding == RowEncoding::kExact ? 0 : rows.size() * halves_.row_floats());
+void RowCodec::for_each_batch(std::size_t rows, const std::function<void(RowRange, std::span<float>)>& visit) const {
+  constexpr std::size_t kRowsAlone = 32;
+  constexpr std::size_t kRowsOfThread = 1024;
+  const ThreadPool* const pool = backend_->host_threads();
+  std::size_t batch = pool != nullptr && pool->size() > 1 ? kRowsOfThread * pool->size() : kRowsAlone;
+  if (device_of(*backend_) != nullptr) batch = rows;
+  std::vector<float> values(std::min(batch, rows) * halves_.row_floats());
+  for (std::size_t first = 0; first < rows; first += batch) {
+    const RowRange part{static_cast<RowIndex>(first), static_cast<RowIndex>(std::min(rows, first + batch))};
+    visit(part, std::span(values).first(part.size() * halves_.row_floats()));
+  }
+}
+
+void RowCodec::read(const RowStore& store, std::span<const RowIndex> rows, std::span<float> values) const {
+  if (device_of(*backend_) == nullptr) return store.pack_listed(rows, values.data());
+  std::ranges::copy(copy_to_host(*backend_, store.read_listed(rows).floats()), values.begin());
+}
+
+void RowCodec::write(std::span<const float> values, RowStore& store, std::span<const RowIndex> rows) const {
+  BackendFloats uploaded(*backend_, "exchange buffers");
+  store.unpack_listed(uploaded.view_of_host(values).data(), rows);
 }
 
 std::vector<float> RowCodec::encode(RowStore& store, std::span<const RowIndex> rows, RowEncoding encoding,
                                     const std::function<void()>& solve) const {
-  std::vector<float> values = bases(store, rows, encoding);
-  if (solve) solve();
-  std::vector<float> solved = copy_to_host(*backend_, store.read_listed(rows).floats());
-  if (encoding == RowEncoding::kExact) return solved;
   const std::size_t floats = halves_.row_floats();
-  std::vector<float> encoded(rows.size() * width(encoding));
-  for_each_index(*backend_, rows.size(), [&](std::size_t k) {
-    const std::span<std::byte> to = std::as_writable_bytes(row_of(encoded, k, width(encoding)));
-    encoding == RowEncoding::kInt16
-        ? halves_.pack(row_of(solved, k, floats), to.first(halves_.row_bytes()))
-        : changes_.encode(row_of(values, k, floats), row_of(solved, k, floats), to.first(changes_.row_bytes()));
+  const std::size_t encoded_floats = width(encoding);
+  const bool is_halved = encoding == RowEncoding::kInt16;
+  std::vector<float> bases(is_halved || encoding == RowEncoding::kExact ? 0 : rows.size() * floats);
+  if (encoding == RowEncoding::kChanges) read(store, rows, bases);
+  if (solve) solve();
+  std::vector<float> encoded(rows.size() * encoded_floats);
+  if (encoding == RowEncoding::kExact) {
+    read(store, rows, encoded);
+    return encoded;
+  }
+  for_each_batch(rows.size(), [&](RowRange part, std::span<float> solved) {
+    read(store, rows_of(rows, part), solved);
+    const std::span<float> rounded = is_halved ? solved : rows_of(bases, part, floats);
+    for_each_index(*backend_, part.size(), [&](std::size_t k) {
+      const std::span<std::byte> to = std::as_writable_bytes(row_of(encoded, part.begin + k, encoded_floats));
+      is_halved
+          ? halves_.pack(row_of(solved, k, floats), to.first(halves_.row_bytes()))
+          : changes_.encode(row_of(rounded, k, floats), row_of(solved, k, floats), to.first(changes_.row_bytes()));
+    });
+    if (!solve) return;
+    decode(rows_of(encoded, part, encoded_floats), encoding, rounded);
+    write(rounded, store, rows_of(rows, part));
   });
-  if (solve) decode(encoded, encoding, values, store, rows);
   return encoded;
 }
 
-void RowCodec::decode(std::span<const float> encoded, RowEncoding encoding, std::span<float> values, RowStore& store,
-                      std::span<const RowIndex> rows) const {
+void RowCodec::decode(std::span<const float> encoded, RowEncoding encoding, std::span<float> values) const {
   const std::size_t floats = halves_.row_floats();
-  for_each_index(*backend_, encoding == RowEncoding::kExact ? 0 : rows.size(), [&](std::size_t k) {
-    const std::span<const std::byte> from = std::as_bytes(row_of(encoded, k, width(encoding)));
+  const std::size_t encoded_floats = width(encoding);
+  for_each_index(*backend_, values.size() / floats, [&](std::size_t k) {
+    const std::span<const std::byte> from = std::as_bytes(row_of(encoded, k, encoded_floats));
     encoding == RowEncoding::kInt16 ? halves_.unpack(from.first(halves_.row_bytes()), row_of(values, k, floats))
                                     : changes_.apply(from.first(changes_.row_bytes()), row_of(values, k, floats));
   });
-  BackendFloats uploaded(*backend_, "exchange buffers");
-  store.unpack_listed(uploaded.view_of_host(encoding == RowEncoding::kExact ? encoded : values).data(), rows);
 }
 
 void RowCodec::install(std::span<const float> encoded, RowEncoding encoding, RowStore& store,
                        std::span<const RowIndex> rows) const {
-  std::vector<float> values = bases(store, rows, encoding);
-  decode(encoded, encoding, values, store, rows);
+  if (encoding == RowEncoding::kExact) return write(encoded, store, rows);
+  for_each_batch(rows.size(), [&](RowRange part, std::span<float> values) {
+    if (encoding == RowEncoding::kChanges) read(store, rows_of(rows, part), values);
+    if (encoding == RowEncoding::kInt8) std::ranges::fill(values, 0.0F);
+    decode(rows_of(encoded, part, width(encoding)), encoding, values);
+    write(values, store, rows_of(rows, part));
+  });
 }
 
 bool RowCodec::install(const Piece& piece, const RowRoute& route, RowStore& store, const RowList& rows) const {
@@ -101,6 +138,10 @@ std::vector<Piece> RowCodec::publish(RowStore& store, const RowRoute& route, Row
       continue;
     }
     const std::size_t floats = width(chosen);
+    if (!is_exact && part.size() == distinct.rows.size()) {  // A worker's rows ascend, so these are all in order.
+      pieces.push_back({make_payload(encoded), chosen});
+      continue;
+    }
     auto payload = std::make_shared<std::vector<std::byte>>();
     payload->reserve(part.size() * floats * sizeof(float));
     for (const RowIndex place : std::span(distinct.places).subspan(part.begin, part.size()))

@@ -39,10 +39,12 @@ class RowCodec {
   bool install(const Piece& piece, const RowRoute& route, RowStore& store, const RowList& rows) const;
 
  private:
-  [[nodiscard]] std::vector<float> bases(const RowStore& store, std::span<const RowIndex> rows,
-                                         RowEncoding encoding) const;
-  void decode(std::span<const float> encoded, RowEncoding encoding, std::span<float> values, RowStore& store,
-              std::span<const RowIndex> rows) const;
+  /// Calls `visit` with parts of so many rows, and with room for their values. On a CPU, a part stays in the cache.
+  void for_each_batch(std::size_t rows, const std::function<void(RowRange, std::span<float>)>& visit) const;
+  void read(const RowStore& store, std::span<const RowIndex> rows, std::span<float> values) const;
+  void write(std::span<const float> values, RowStore& store, std::span<const RowIndex> rows) const;
+  /// With 8 bits, `values` must have the bases.
+  void decode(std::span<const float> encoded, RowEncoding encoding, std::span<float> values) const;
 
   Backend* backend_;
   QuantizedRows halves_;
