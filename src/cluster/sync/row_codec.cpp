@@ -88,8 +88,9 @@ std::vector<float> RowCodec::encode(RowStore& store, std::span<const RowIndex> r
     });
     if (!solve) return;
     decode(rows_of(encoded, part, encoded_floats), encoding, rounded);
-    write(rounded, store, rows_of(rows, part));
+    if (is_halved) write(rounded, store, rows_of(rows, part));
   });
+  if (solve && !is_halved) write(bases, store, rows);  // Not earlier, because a row may be listed again.
   return encoded;
 }
 

@@ -73,9 +73,11 @@ class DeadlinesTest(ElasticJobsTest):
         (self.scratch / "groups.txt").write_text("".join(f"{user} {user % 12}\n" for user in range(3600)) + "0 1\n")
         self.train(3, EVENTUAL, "data.train=groups.txt", "data.test=", *SLOW, "emulation.pace=100")
         self.assertGreater(min(self.item_lengths()), 0.5 * max(self.item_lengths()))
-        job = self.report_of(3, EVENTUAL, "data.validation=0.1", "solver.stop_after=1", *SLOW,
-                             "emulation.slow_factor=10", "evaluate.every=1")
-        self.assertGreater(job["final"]["kept_epoch"], 1)
+        stopping = ("data.validation=0.1", "solver.stop_after=1", "evaluate.every=1")
+        alone = self.report_of(1, *stopping)
+        job = self.report_of(3, EVENTUAL, *stopping, *SLOW, "emulation.slow_factor=10")
+        self.assertEqual(job["final"]["kept_epoch"], alone["final"]["kept_epoch"])
+        self.assertAlmostEqual(job["final"]["loss"] / alone["final"]["loss"], 1, places=3)
         self.assertGreater(min(self.item_lengths()), 0)
 
     def test_a_solver_without_a_stopping_rule_runs_all_epochs(self):

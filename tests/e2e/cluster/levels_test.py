@@ -222,8 +222,9 @@ class LevelsTest(LaunchingTest):
                              f"cluster.channel_reached_at=127.0.0.1:{port}", *options)
         return process, f"127.0.0.1:{port}"
 
-    def test_ranks_that_cannot_connect_say_so_at_their_limit(self):
-        process, address = self.start_unreached("eventual", 2, "--set", "cluster.meet_limit_ms=3000")
+    def test_ranks_that_cannot_connect_say_so(self):
+        # A worker gives up on a refused connection after 3 seconds, so the limit for the others must be longer.
+        process, address = self.start_unreached("eventual", 2, "--set", "cluster.meet_limit_ms=8000")
         _, err = process.communicate(timeout=SECONDS)
         self.assertEqual(process.returncode, 1, err)
         self.assertRegex(err, rf"rank 1.*cannot connect to rank 0: {address}: Connection refused")
