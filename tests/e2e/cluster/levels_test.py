@@ -227,7 +227,7 @@ class LevelsTest(LaunchingTest):
         process, address = self.start_unreached("eventual", 2, "--set", "cluster.meet_limit_ms=8000")
         _, err = process.communicate(timeout=SECONDS)
         self.assertEqual(process.returncode, 1, err)
-        self.assertRegex(err, rf"rank 1.*cannot connect to rank 0: {address}: Connection refused")
+        self.assertRegex(err, rf"rank 1 could not connect to rank 0 at {address}: Connection refused")
         self.assertFalse((self.scratch / "model").exists())
 
     def test_a_stop_before_ranks_are_connected_ends_at_once_and_keeps_nothing(self):
