@@ -13,7 +13,7 @@ namespace concerto {
 inline constexpr double kShortestAdvisedSeconds = 2.0;
 
 struct JobConditions {
-  bool has_network = false;  ///< Whether the workers are connected by more than the loopback interface.
+  bool has_network = false;       ///< Whether the workers are connected by more than the loopback interface.
   bool can_send_changes = false;  ///< Whether the layout and the transport support replication.precision = "int8".
   /// The CPU load of the reporting worker, as a fraction of the cores that are allotted to it.
   double processor_load = 0.0;
