@@ -482,7 +482,7 @@ std::vector<Key> replication_keys(ReplicationConfig& replication) {
        "chosen from the size of the data and the level."},
       {"replication.digest_every", CountKey{replication.digest_every, 0, kMostEpochs},
        "The number of epochs between checks that the workers' copies of the factors are identical. The relaxed levels "
-       "check only if all workers meet after that epoch. 0 turns the check off."},
+       "check only if a barrier follows that epoch. 0 turns the check off."},
       {"replication.replicas", CountKey{replication.replicas, 1, 1024, "all"},
        "For SGD: the number of workers that hold each user's factors, including the owner. With n replicas, up to n - "
        "1 workers can fail at once without any factors being lost."},
@@ -519,7 +519,7 @@ std::vector<Key> replication_keys(ReplicationConfig& replication) {
        "blocks from slow workers to fast ones between epochs."},
       {"replication.sentinel.max_drift", RealKey{replication.sentinel.max_drift, kPositive},
        "If late rows move a worker's copies by more than this distance, relative to their norm, the sentinel makes all "
-       "workers meet at the end of the epoch."},
+       "workers synchronize at the end of the epoch."},
       {"replication.sentinel.within_ms", CountKey{replication.sentinel.within_ms, 10, kMostMilliseconds},
        "With the sentinel, a step starts only if every owner has confirmed its rows within this many milliseconds. Set "
        "this key to at least four round-trip times."},
@@ -603,7 +603,7 @@ std::vector<Key> evaluate_keys(EvaluateConfig& evaluate) {
        "recall@20 and ndcg@20 for implicit feedback."},
       {"evaluate.every", CountKey{evaluate.every, 0, kMostEpochs},
        "The number of epochs between evaluations. If 0, only the final model is evaluated. An evaluation waits for all "
-       "workers, so by default the relaxed levels evaluate only epochs after which the workers meet anyway."},
+       "workers, so by default the relaxed levels evaluate only epochs that end with a barrier anyway."},
       {"evaluate.sampled_users", CountKey{evaluate.sampled_users, 0, kMostCount},
        "During training, ranking metrics on the test set are estimated from about this many users. If 0, all users are "
        "evaluated."},
