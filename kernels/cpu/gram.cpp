@@ -149,13 +149,13 @@ std::size_t join_subtrees(ChunkRange chunks, unsigned depth, std::vector<Aligned
 }
 
 /// Adds a tile's upper part to both triangles of the matrix.
-void place_tile(const GramTile& tile, const float* sums, GramBuffer& gram, float sign) {
+void place_tile(const GramTile& tile, const float* sums, GramBuffer& gram) {
   for (std::size_t i = 0; i < tile.rows; ++i) {
     const std::size_t row = tile.first_row + i;
     const std::size_t start = tile.first_row == tile.first_column ? i : 0;
     for (std::size_t j = start; j < tile.columns; ++j) {
       const std::size_t column = tile.first_column + j;
-      gram.values[row * gram.stride + column] += sign * sums[i * tile.columns + j];
+      gram.values[row * gram.stride + column] += sums[i * tile.columns + j];
       gram.values[column * gram.stride + row] = gram.values[row * gram.stride + column];
     }
   }
@@ -166,7 +166,7 @@ void place_tile(const GramTile& tile, const float* sums, GramBuffer& gram, float
 std::unique_ptr<Buffer> CpuBackend::gram(const Buffer& table) {
   const FactorTable& factors = buffer_as<TableBuffer>(&table).factors;
   auto gram = std::make_unique<GramBuffer>(factors.rank());
-  sum_gram(factors, {0, factors.rows()}, 1.0F, *gram);
+  sum_gram(factors, *gram);
   return gram;
 }
 
@@ -175,22 +175,11 @@ std::unique_ptr<Buffer> CpuBackend::load_gram(std::uint32_t rank, std::span<cons
   return std::make_unique<GramBuffer>(rank, packed);
 }
 
-/// The preconditioner stays, because it need not match the rows exactly.
-bool CpuBackend::update_gram(Buffer& prepared, const Buffer& table, RowRange rows, float sign) {
-  const FactorTable& factors = buffer_as<TableBuffer>(&table).factors;
-  auto& gram = buffer_as<GramBuffer>(&prepared);
-  gram.turned.reset();
-  if (gram.rounded.rows && sign > 0.0F) round_range(factors, rows, gram.rounded);
-  if (gram.rank > 0) sum_gram(factors, rows, sign, gram);
-  return true;
-}
-
-void CpuBackend::sum_gram(const FactorTable& table, RowRange rows, float sign, GramBuffer& gram) {
+void CpuBackend::sum_gram(const FactorTable& table, GramBuffer& gram) {
   const RoundedTable& rounded = gram.rounded;
-  const GramSource factors{table.data() + std::size_t{rows.begin} * table.stride(),
-                           rounded.rows ? rounded.rows->data() + rows.begin * rounded_stride(table.stride()) : nullptr,
-                           rows.size(), table.stride(), rounded.multiplies_pairs};
-  const ChunkRange chunks{0, chunk_count(rows.size())};
+  const GramSource factors{table.data(), rounded.rows ? rounded.rows->data() : nullptr, table.rows(), table.stride(),
+                           rounded.multiplies_pairs};
+  const ChunkRange chunks{0, chunk_count(table.rows())};
   if (chunks.size() == 0) return;
   const std::vector<GramTile> tiles = cut_tiles(gram.stride);
   const std::size_t tasks_wanted = std::size_t{4} * pool_.size();
@@ -205,7 +194,7 @@ void CpuBackend::sum_gram(const FactorTable& table, RowRange rows, float sign, G
       for (std::size_t t = begin; t < end; ++t) {
         AlignedVector<float> sums(tiles[t].floats());
         TileSum(factors, tiles[t]).sum(chunks, sums.data());
-        place_tile(tiles[t], sums.data(), gram, sign);
+        place_tile(tiles[t], sums.data(), gram);
       }
     });
     return;
@@ -222,7 +211,7 @@ void CpuBackend::sum_gram(const FactorTable& table, RowRange rows, float sign, G
   });
   for (std::size_t t = 0; t < tiles.size(); ++t) {
     join_subtrees(chunks, depth, partials[t], 0);
-    place_tile(tiles[t], partials[t][0].data(), gram, sign);
+    place_tile(tiles[t], partials[t][0].data(), gram);
   }
 }
 

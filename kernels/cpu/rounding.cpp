@@ -59,18 +59,12 @@ bool CpuBackend::multiplies_pairs() const {
   return gather_ == Gather::kBf16 && HWY_DYNAMIC_DISPATCH(has_bf16_dot)(imitates_pairs_);
 }
 
-void CpuBackend::round_range(const FactorTable& table, RowRange rows, RoundedTable& rounded) {
-  pool_.parallel_for(rows.size(), 1024, [&](std::size_t begin, std::size_t end, unsigned) {
-    HWY_DYNAMIC_DISPATCH(round_rows)(table, rows.begin + begin, rows.begin + end, rounded.rows->data());
-  });
-}
-
 std::unique_ptr<Buffer> CpuBackend::prepare_fixed(const Buffer& table, const Objective& objective) {
   if (gather_ != Gather::kBf16) return Backend::prepare_fixed(table, objective);
   const FactorTable& factors = buffer_as<TableBuffer>(&table).factors;
   auto prepared = std::make_unique<GramBuffer>(objective.needs_gram() ? factors.rank() : 0);
   add_rounded_copy(factors, *prepared);
-  if (objective.needs_gram()) sum_gram(factors, {0, factors.rows()}, 1.0F, *prepared);
+  if (objective.needs_gram()) sum_gram(factors, *prepared);
   return prepared;
 }
 
@@ -84,7 +78,9 @@ std::unique_ptr<Buffer> CpuBackend::prepare_part(const Buffer& table, std::uint3
 void CpuBackend::add_rounded_copy(const FactorTable& factors, GramBuffer& prepared) {
   prepared.rounded = {factors.data(), spare_.acquire(factors.rows() * rounded_stride(factors.stride())),
                       multiplies_pairs()};
-  round_range(factors, {0, factors.rows()}, prepared.rounded);
+  pool_.parallel_for(factors.rows(), 1024, [&](std::size_t begin, std::size_t end, unsigned) {
+    HWY_DYNAMIC_DISPATCH(round_rows)(factors, begin, end, prepared.rounded.rows->data());
+  });
 }
 
 }  // namespace concerto::cpu

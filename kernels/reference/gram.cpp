@@ -45,12 +45,6 @@ std::unique_ptr<Buffer> ReferenceBackend::load_gram(std::uint32_t rank, std::spa
   return std::make_unique<Gram>(rank, std::move(values));
 }
 
-bool ReferenceBackend::update_gram(Buffer& prepared, const Buffer& table, RowRange rows, float sign) {
-  const std::vector<double> part = gram_of_rows(as<Table>(table).values, rows);
-  for (std::size_t k = 0; k < part.size(); ++k) as<Gram>(prepared).values[k] += sign * part[k];
-  return true;
-}
-
 double ReferenceBackend::inner_product(const Buffer& gram_a, const Buffer& gram_b) {
   const Gram& a = as<Gram>(gram_a);
   const Gram& b = as<Gram>(gram_b);

@@ -125,7 +125,6 @@ class ReferenceBackend final : public Backend {
   // gram.cpp
   [[nodiscard]] std::unique_ptr<Buffer> gram(const Buffer& table) override;
   [[nodiscard]] std::unique_ptr<Buffer> load_gram(std::uint32_t rank, std::span<const float> packed) override;
-  [[nodiscard]] bool update_gram(Buffer& prepared, const Buffer& table, RowRange rows, float sign) override;
   [[nodiscard]] double inner_product(const Buffer& gram_a, const Buffer& gram_b) override;
   // als.cpp, subspace.cpp
   void solve_rows(const SolveStep& step) override;

@@ -275,8 +275,6 @@ class Backend {
     if (!state.empty()) read_state(table, rows, state);
   }
   virtual void finish_reads() {}
-  /// Whether begin_read does so. Then a caller does well to cut its work into a few calls.
-  [[nodiscard]] virtual bool reads_beside_work() const noexcept { return false; }
   /// Copies the optimizer state of rows, one float a row (A of SgdStep): with write_rows and read_rows, all that a row
   /// is. `state` has rows.size() values.
   virtual void write_state(Buffer& table, RowRange rows, std::span<const float> state) = 0;
@@ -321,13 +319,6 @@ class Backend {
   [[nodiscard]] virtual std::unique_ptr<Buffer> prepare_part(const Buffer& /*table*/, std::uint32_t rank,
                                                              std::span<const float> packed) {
     return load_gram(rank, packed);
-  }
-  /// Keeps `prepared`, the result of gram() or prepare_fixed(), current while some rows of `table` change. Call it with
-  /// the sign -1 before the change and with +1 after it. It takes rank^2 flops for each of `rows`. If a backend returns
-  /// false, the caller prepares the whole table again.
-  [[nodiscard]] virtual bool update_gram(Buffer& /*prepared*/, const Buffer& /*table*/, RowRange /*rows*/,
-                                         float /*sign*/) {
-    return false;
   }
   virtual void solve_rows(const SolveStep& step) = 0;
   /// Whether solve_rows supports SolveStep::prior for such a step. Otherwise the caller adds it to summed systems.

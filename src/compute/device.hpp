@@ -92,8 +92,6 @@ class Device {
 
   // Memory and events.
   [[nodiscard]] virtual std::unique_ptr<DeviceMemory> allocate(std::size_t floats, const char* what) = 0;
-  /// Allocates page-locked host memory, which the device can copy to directly.
-  [[nodiscard]] virtual std::unique_ptr<DeviceMemory> allocate_pinned(std::size_t floats) = 0;
   /// Returns the bytes that can be allocated while still leaving room for the highest memory usage seen so far.
   [[nodiscard]] virtual std::uint64_t spare_bytes() const = 0;
   /// Returns freed blocks and scratch memory to the driver, so that they count as free and other backends can use them.
@@ -136,16 +134,6 @@ class Device {
   /// The second adds row k of `from` to row `rows[k]` of `to`, and no row may be listed twice.
   virtual void pick_listed(const float* from, std::span<const RowIndex> rows, std::size_t width, float* to) = 0;
   virtual void add_to_listed(const float* from, std::span<const RowIndex> rows, std::size_t width, float* to) = 0;
-
-  // Quantization. Rows are stored in the 16-bit format of compute/quantized_rows.hpp, one range after another.
-  /// Rounds the rows of `table` in place to the 16-bit format. After `finish`, `pinned` holds the encoded rows, and
-  /// `host_moves` holds two values per row: its squared distance from the packed row in `before`, and its squared norm.
-  virtual void round_rows(Buffer& table, std::span<const RowRange> ranges, const float* before,
-                          std::span<std::byte> pinned, std::span<float> host_moves) = 0;
-  /// Decodes the rows in the concatenated parts of `host` into `table`. The caller may modify the parts as soon as this
-  /// returns.
-  virtual void upload_rounded(std::span<const std::span<const std::byte>> host, std::span<const RowRange> ranges,
-                              Buffer& table) = 0;
 
   // Solving. Each `solve_ranges` processes `ranges` instead of `step.rows`, in as few kernel launches as possible.
   /// `priors` is the result of `DeviceRidge::predict`, or null.

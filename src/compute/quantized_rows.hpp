@@ -2,8 +2,7 @@
 // largest magnitude in the row, rounded up to a power of two, over 2^15. So no value is off by more than 2^-15 of the
 // row's largest. The bias, if rows have one, is not touched.
 //
-// Rounding and packing are apart, so that whoever publishes rows keeps what all others will have: round() once, and
-// unpack(pack(rows)) gives the same bytes from then on.
+// Packing an unpacked row gives the same bytes again. kernels/cpu has the implementation.
 #pragma once
 
 #include <cstddef>
@@ -12,7 +11,7 @@
 
 namespace concerto {
 
-/// Rows without padding: `rank` factors, then the bias if there is one. Host memory; spans are of whole rows.
+/// Rows without padding: `rank` factors, then the bias if there is one. They are in host memory.
 class QuantizedRows {
  public:
   QuantizedRows(std::uint32_t rank, bool has_biases) : rank_(rank), has_biases_(has_biases) {}
@@ -23,11 +22,9 @@ class QuantizedRows {
     return sizeof(std::int16_t) * (1U + rank_) + (has_biases_ ? sizeof(float) : 0U);
   }
 
-  /// To the nearest values that can be packed. A row that is not finite becomes NaN in all its factors.
-  void round(std::span<float> rows) const;
-  /// `to`: row_bytes() for each row.
-  void pack(std::span<const float> rows, std::span<std::byte> to) const;
-  void unpack(std::span<const std::byte> from, std::span<float> rows) const;
+  /// These two take one row. If it is not finite, all its factors become NaN.
+  void pack(std::span<const float> row, std::span<std::byte> to) const;
+  void unpack(std::span<const std::byte> from, std::span<float> row) const;
 
  private:
   std::uint32_t rank_;

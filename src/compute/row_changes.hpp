@@ -3,6 +3,7 @@
 // The change of a value is a signed 8-bit multiple of the row's step, which is about 1/127 of the row's largest change.
 // The sender keeps the rounded rows, so its next change starts from what all receivers have, and errors do not add up.
 // A step has 8 significant bits, so its multiples are exact, and decoding is bit-identical on every processor.
+// kernels/cpu has the implementation.
 #pragma once
 
 #include <cstddef>
@@ -28,12 +29,10 @@ class RowDeltaCodec {
     return sizeof(std::uint16_t) + rounded_ + (floats_ - rounded_) * sizeof(float);
   }
 
-  /// Writes `row_bytes()` bytes per row to `changes`. The sender must then replace `after` by the result of applying
-  /// the changes to `before`.
-  void encode(std::span<const float> before, std::span<const float> after, std::span<std::byte> changes) const;
-  /// Applies the changes to the rows. A non-negative model is clipped at zero. If a quantized change was not finite,
-  /// all quantized values of its row become NaN.
-  void apply(std::span<const std::byte> changes, std::span<float> rows) const;
+  /// Encodes the change of one row. The sender must then replace `after` by the result of applying it to `before`.
+  void encode(std::span<const float> before, std::span<const float> after, std::span<std::byte> change) const;
+  /// A non-negative model is clipped at zero. If a quantized change was not finite, all quantized values become NaN.
+  void apply(std::span<const std::byte> change, std::span<float> row) const;
 
  private:
   std::size_t floats_;

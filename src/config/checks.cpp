@@ -308,6 +308,9 @@ class Checker {
     if (emulation.slow_ranks > 0 && emulation.pace == 0.0) {
       fail("emulation.slow_ranks", "emulation.slow_ranks needs emulation.pace");
     }
+    if (emulation.pause_seconds > 0.0 && emulation.pace == 0.0) {
+      fail("emulation.pause_seconds", "emulation.pause_seconds needs emulation.pace");
+    }
     if (!emulation.phases.empty() && emulation.pace == 0.0) {
       fail("emulation.phases", "emulation.phases needs emulation.pace");
     }

@@ -662,11 +662,16 @@ std::vector<Key> emulation_keys(EmulationConfig& emulation) {
       {"emulation.slow_share", RealKey{emulation.slow_share, kShareOrAll},
        "The fraction of sweeps in which a straggler is slow. The slow sweeps are chosen at random for each straggler. "
        "The choice does not depend on the consistency level."},
-      {"emulation.seed", CountKey{emulation.seed}, "The random seed that selects the slow sweeps."},
+      {"emulation.seed", CountKey{emulation.seed}, "The random seed that selects the slow sweeps and the pauses."},
       {"emulation.phases", PhaseListKey{emulation.phases},
        "A list of phases that change the stragglers during training. Each phase is a table with from_seconds, "
        "slow_ranks, slow_factor and slow_share. Add first_slow_rank if the stragglers are not the workers with the "
        "highest numbers."},
+      {"emulation.pause_seconds", RealKey{emulation.pause_seconds, kNotNegative},
+       "The length of the pauses in which a worker computes nothing. Every worker pauses at its own random times. If "
+       "0, there are no pauses."},
+      {"emulation.pause_share", RealKey{emulation.pause_share, kShare},
+       "The fraction of each worker's time that its pauses fill."},
   };
 }
 

@@ -43,7 +43,7 @@ void check_row_copies(Backend& backend, const FactorTable& table, Recorder& reco
   const std::array runs{RowRun{all[0]}};
   const std::size_t floats = table.rows() * packed_floats(table.shape(), false);
   Device* const device = device_of(backend);
-  recorder.begin("packed and rounded rows");
+  recorder.begin("packed rows");
   auto rows = upload(backend, table);
   if (device != nullptr) {  // These operations together must leave the rows unchanged.
     const BackendFloats packed = backend_floats(backend, floats);
@@ -53,15 +53,6 @@ void check_row_copies(Backend& backend, const FactorTable& table, Recorder& reco
     device->subtract(doubled.floats(), packed.floats().data());
     rows = backend.create_table(table.shape());
     device->unpack_rows(doubled.floats().data(), runs, false, *rows);
-    const auto pinned = device->allocate_pinned(floats);
-    const auto rounded =
-        std::as_writable_bytes(pinned->floats())
-            .first(sizeof(std::int16_t) * table.rows() * (table.rank() + (table.shape().biases ? 3 : 1)));
-    std::vector<float> moves(2 * std::size_t{table.rows()});
-    device->round_rows(*rows, all, packed.floats().data(), rounded, moves);
-    device->finish();
-    rows = backend.create_table(table.shape());
-    device->upload_rounded(std::array{std::span<const std::byte>(rounded)}, all, *rows);
   }
   recorder.record(backend, *rows, table.shape());
 

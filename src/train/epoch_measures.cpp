@@ -82,12 +82,10 @@ void EpochMeasures::measure(TrainingStrategy& strategy, MeasurePlan plan, bool s
   layout_ = {};
   layout_.ranks = run_.sharding.ranks;
   if (plan_.has_loss) {
-    layout_.home_chunks = sums_of(*run_.home().shards);
+    layout_.home_chunks = sums_of(run_.plan.of(run_.loss_side()));
     layout_.user_chunks = sums_of(run_.plan.users);
     layout_.item_chunks = sums_of(run_.plan.items);
-    if (run_.has_mirrors() && run_.objective.needs_gram()) {
-      layout_.gram_bytes = SystemLayout{run_.options.rank, false}.gram_floats() * sizeof(float);
-    }
+    layout_.has_scores = run_.has_mirrors() && run_.objective.needs_gram();
   }
   std::optional<MetricSums> test;
   std::optional<MetricSums> validation;
@@ -119,7 +117,7 @@ void EpochMeasures::measure(TrainingStrategy& strategy, MeasurePlan plan, bool s
 }
 
 bool EpochMeasures::can_use_swept_loss() {
-  if (run_.sharding.home != Side::kUsers) return false;
+  if (run_.loss_side() != Side::kUsers) return false;
   double sum = 0.0;
   for (const RowRange rows : run_.users.own) sum += run_.swept_loss.total(rows);
   if (std::isnan(sum)) return false;
@@ -129,7 +127,7 @@ bool EpochMeasures::can_use_swept_loss() {
 
 /// Only one process streams its data, and it measures all rows at once.
 double EpochMeasures::entry_loss(RowRange rows, const Buffer& columns) {
-  const TrainedTable& home = run_.home();
+  const TrainedTable& home = run_.table(run_.loss_side());
   double sum = 0.0;
   const auto add = [&](RowRange part) {
     sum += run_.backend.entry_loss(*home.ratings, part, home.store.buffer(), columns, run_.objective);
@@ -162,22 +160,24 @@ void EpochMeasures::measure_loss_on_device() {
   };
   Device& device = *run_.device;
   std::deque<Terms> terms;
-  const TrainedTable& home = run_.home();
+  const TrainedTable& home = run_.table(run_.loss_side());
   strategy_->visit_interactions(true, [&](std::span<const RowRange> rows, const Buffer& columns) {
     Terms& losses = terms.emplace_back(layout_.losses(), &home, summed_rows(home, rows));
     device.measure_entry_loss(*home.ratings, home.local(losses.rows), home.store.buffer(), columns, run_.objective,
                               losses.sums);
   });
-  std::vector<float> grams(2 * layout_.gram_bytes / sizeof(float));
   for (const Side side : {Side::kUsers, Side::kItems}) {
     TrainedTable& mine = run_.table(side);
     Terms& penalties = terms.emplace_back(layout_.penalties(side), &mine, summed_rows(mine, mine.own));
     device.measure_penalty(mine.counts != nullptr ? *mine.counts : *mine.ratings, mine.local(penalties.rows),
                            mine.store.buffer(), run_.objective, penalties.sums);
-    const auto gram = std::span(grams).subspan(static_cast<std::size_t>(side) * grams.size() / 2, grams.size() / 2);
-    if (!gram.empty()) mine.own_gram.value().measure(mine.store.buffer(), gram);
   }
-  if (grams.empty() && run_.objective.needs_gram()) {
+  std::vector<float> user_gram(layout_.has_scores ? strategy_->item_gram().size() : 0);
+  std::vector<float> item_gram(user_gram.size());
+  if (layout_.has_scores) {
+    run_.users.own_gram.value().measure(run_.users.store.buffer(), user_gram);
+    device.begin_download(strategy_->item_gram().data(), item_gram);
+  } else if (run_.objective.needs_gram()) {
     device.measure_inner_product(*run_.backend.gram(run_.users.store.buffer()),
                                  *run_.backend.gram(run_.items.store.buffer()), gram_product_);
   }
@@ -185,7 +185,7 @@ void EpochMeasures::measure_loss_on_device() {
   for (const Terms& some : terms) {
     for (std::size_t k = 0; k < some.rows.size(); ++k) put_sum(some.first, *some.table, some.rows[k], some.sums[k]);
   }
-  std::ranges::copy(std::as_bytes(std::span(grams)), sums_.data() + layout_.gram(run_.sharding.rank, Side::kUsers));
+  if (layout_.has_scores) put_scores(user_gram, item_gram);
   run_.advance(1);
 }
 
@@ -199,7 +199,7 @@ void EpochMeasures::measure_loss() {
     return;
   }
   if (run_.device != nullptr) return measure_loss_on_device();
-  const TrainedTable& home = run_.home();
+  const TrainedTable& home = run_.table(run_.loss_side());
   strategy_->visit_interactions(!is_swept_, [&](std::span<const RowRange> own, const Buffer& columns) {
     for (const RowRange rows : summed_rows(home, own)) {
       put_sum(layout_.losses(), home, rows, entry_loss(rows, columns));
@@ -216,9 +216,12 @@ void EpochMeasures::measure_loss() {
               run_.backend.penalty(mine.counts != nullptr ? *mine.counts : *mine.ratings, mine.numbers.local(rows),
                                    mine.store.buffer(), run_.objective));
     }
-    if (layout_.gram_bytes > 0)
-      std::memcpy(sums_.data() + layout_.gram(run_.sharding.rank, side), mine.gram_of_own().data(), layout_.gram_bytes);
   }
+  if (layout_.has_scores && !is_swept_) put_scores(run_.users.gram_of_own(), strategy_->item_gram());
+}
+
+void EpochMeasures::put_scores(std::span<const float> user_gram, std::span<const float> item_gram) {
+  put_double(sums_, layout_.scores(run_.sharding.rank), inner_product(user_gram, item_gram, run_.options.rank));
 }
 
 void EpochMeasures::add_priors_to_loss() {
@@ -304,7 +307,7 @@ std::vector<GatherBlock> EpochMeasures::blocks() const {
     }
   };
   if (plan_.has_loss) {
-    add(*run_.home().shards, layout_.losses());
+    add(run_.plan.of(run_.loss_side()), layout_.losses());
     for (const Side side : {Side::kUsers, Side::kItems}) add(run_.plan.of(side), layout_.penalties(side));
   }
   for (Rank r = 0; r < run_.sharding.ranks; ++r) {
@@ -316,6 +319,11 @@ std::vector<GatherBlock> EpochMeasures::blocks() const {
 /// The sum of (x.y)^2 over all pairs, without the users whose swept loss includes it.
 double EpochMeasures::squared_scores() {
   const Stopwatch watch(loss_seconds_);
+  if (layout_.has_scores) {
+    double sum = 0.0;
+    for (Rank r = 0; r < run_.sharding.ranks; ++r) sum += doubles_at(sums_, layout_.scores(r), 1).front();
+    return sum;
+  }
   Backend& backend = run_.backend;
   const TableShards& shards = run_.plan.users;
   std::vector<RowRange> lacking;
@@ -323,26 +331,14 @@ double EpochMeasures::squared_scores() {
     if ((word_at(sums_, layout_.segment(shards.owners[b])) & kIsSwept) == 0) lacking.push_back(shards.blocks[b]);
   }
   if (lacking.empty()) return 0.0;
-  if (layout_.gram_bytes == 0 && lacking.size() < shards.blocks.size()) {
+  if (lacking.size() < shards.blocks.size()) {
     const auto gram = [&](Side side, const std::vector<RowRange>& rows) {
       return PackedGram(backend, run_.shape(side), rows).of(run_.table(side).store.buffer());
     };
     return inner_product(gram(Side::kUsers, lacking), gram(Side::kItems, {run_.items.all_rows()}), run_.options.rank);
   }
-  if (layout_.gram_bytes == 0 && run_.device != nullptr) return gram_product_;
-  if (layout_.gram_bytes == 0) {
-    return backend.inner_product(*backend.gram(run_.users.store.buffer()), *backend.gram(run_.items.store.buffer()));
-  }
-  const auto total = [this](Side side) {
-    std::vector<float> sum(layout_.gram_bytes / sizeof(float));
-    std::vector<float> part(sum.size());
-    for (Rank r = 0; r < run_.sharding.ranks; ++r) {
-      std::memcpy(part.data(), sums_.data() + layout_.gram(r, side), layout_.gram_bytes);
-      std::ranges::transform(sum, part, sum.begin(), std::plus());
-    }
-    return sum;
-  };
-  return inner_product(total(Side::kUsers), total(Side::kItems), run_.options.rank);
+  if (run_.device != nullptr) return gram_product_;
+  return backend.inner_product(*backend.gram(run_.users.store.buffer()), *backend.gram(run_.items.store.buffer()));
 }
 
 std::optional<double> EpochMeasures::loss() {

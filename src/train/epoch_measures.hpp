@@ -67,6 +67,7 @@ class EpochMeasures {
   /// Returns the rows of each partial sum that this worker contributes to the loss.
   [[nodiscard]] std::vector<RowRange> summed_rows(const TrainedTable& table, std::span<const RowRange> own) const;
   void put_sum(std::size_t first, const TrainedTable& table, RowRange rows, double sum);
+  void put_scores(std::span<const float> user_gram, std::span<const float> item_gram);
   [[nodiscard]] double entry_loss(RowRange rows, const Buffer& columns);
   [[nodiscard]] RowIndex rows_of_sum(const TableShards& shards) const noexcept;
   [[nodiscard]] std::size_t sums_of(const TableShards& shards) const noexcept;

@@ -20,7 +20,7 @@ struct SumsLayout {
   std::size_t test_bytes = 0;
   std::size_t validation_bytes = 0;
   std::size_t digests = 0;
-  std::size_t gram_bytes = 0;  ///< of the own rows of each side, if the workers add up their parts of the Gram matrices
+  bool has_scores = false;  ///< Whether each worker gives the sum of its own users' squared scores.
   Rank ranks = 1;
 
   [[nodiscard]] std::size_t losses() const { return 0; }
@@ -29,11 +29,10 @@ struct SumsLayout {
   }
   [[nodiscard]] std::size_t segments() const { return (home_chunks + user_chunks + item_chunks) * sizeof(double); }
   [[nodiscard]] std::size_t segment_bytes() const {
-    return sizeof(std::uint64_t) + test_bytes + validation_bytes + digests * sizeof(std::uint64_t) + 2 * gram_bytes;
+    return sizeof(std::uint64_t) + test_bytes + validation_bytes + digests * sizeof(std::uint64_t) +
+           (has_scores ? sizeof(double) : 0);
   }
-  [[nodiscard]] std::size_t gram(Rank rank, Side side) const {
-    return segment(rank + 1) - (side == Side::kUsers ? 2 : 1) * gram_bytes;
-  }
+  [[nodiscard]] std::size_t scores(Rank rank) const { return segment(rank + 1) - sizeof(double); }
   [[nodiscard]] std::size_t segment(Rank rank) const { return segments() + rank * segment_bytes(); }
   [[nodiscard]] std::size_t bytes() const { return segment(ranks); }
 };

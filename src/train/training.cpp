@@ -179,9 +179,11 @@ void Training::conclude_tallied_epoch(std::uint32_t epoch, bool has_loss) {
   epoch_begin_ = Clock::now();
 }
 
-void Training::measure(std::uint32_t epoch, bool stop, bool adjourn) {
+void Training::measure(std::uint32_t epoch, bool stop, bool adjourn, bool wants_loss) {
   end_steps();
-  measure(epoch, epoch_measure_plan(epoch), stop, taker_ != nullptr ? taker_->wish(epoch) : StateWish{}, adjourn);
+  MeasurePlan plan = epoch_measure_plan(epoch);
+  plan.has_loss = plan.has_loss && wants_loss;
+  measure(epoch, std::move(plan), stop, taker_ != nullptr ? taker_->wish(epoch) : StateWish{}, adjourn);
 }
 
 void Training::measure(std::uint32_t epoch, MeasurePlan plan, bool stop, StateWish wish, bool adjourn) {

@@ -131,7 +131,7 @@ void TrainingRun::solve(RowSweep& sweep, Side side, std::span<const RowRange> ra
   priors(side).attach_to(moved, mine.own, mine.numbers);
   // Only preconditioned user sweeps on the CPU record the rows' losses while solving. The last epoch's loss is always
   // measured directly on the model.
-  if (side == Side::kItems || side != sharding.home || device != nullptr || !options.preconditions ||
+  if (side == Side::kItems || side != loss_side() || device != nullptr || !options.preconditions ||
       epoch >= options.epochs)
     return sweep.solve(moved, mine.local(ranges));
   for (const RowRange& rows : ranges) {

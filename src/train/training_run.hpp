@@ -147,6 +147,11 @@ struct TrainingRun {
 
   TrainedTable& table(Side side) noexcept { return side == Side::kUsers ? users : items; }
   TrainedTable& other(Side side) noexcept { return table(side == Side::kUsers ? Side::kItems : Side::kUsers); }
+  /// Returns the side by whose rows the loss is measured. The users' sweep can give it, so they are preferred if their
+  /// owners have all their interactions.
+  [[nodiscard]] Side loss_side() const noexcept {
+    return has_mirrors() && !sharding.has_wide_rows() && sharding.fetch_rounds == 0 ? Side::kUsers : sharding.home;
+  }
   TrainedTable& home() noexcept { return table(sharding.home); }
   /// Work was done, for those who watch whether this rank is stalled.
   void advance(std::uint64_t by) noexcept { progress.fetch_add(by, std::memory_order_relaxed); }

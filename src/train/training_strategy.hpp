@@ -27,7 +27,7 @@ class TrainingStrategy {
 
   // The other functions concern rows that a worker has only as mirrors, or not at all. All workers call them together,
   // except for `copy_mirrors`.
-  /// If it `is_needed`, calls `visit` until it has had all own rows of the home side, each with a matrix that their
+  /// If it `is_needed`, calls `visit` until it has had all own rows of `loss_side()`, each with a matrix that their
   /// columns refer to.
   using VisitRows = std::function<void(std::span<const RowRange> rows, const Buffer& columns)>;
   virtual void visit_interactions(bool is_needed, const VisitRows& visit) {
@@ -40,6 +40,9 @@ class TrainingStrategy {
     score_with(run_.items.store, *part.own, scorer);
     sums.measure(scorer, *part.own, run_.users.entries, one_in);
   }
+  /// With mirrors, returns the Gram matrix of all items that the last sweep over the users has summed. It is in the
+  /// backend's memory, and only this worker need call this.
+  [[nodiscard]] virtual std::span<const float> item_gram() const { return {}; }
   /// Declares that the owners' rows were replaced, so that the mirrors must be filled again.
   virtual void forget_mirrors() {}
   /// Throws Error{kCorrupt} on all workers if a mirror differs from its owner's row.

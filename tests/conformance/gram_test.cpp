@@ -55,22 +55,6 @@ TEST_P(GramMatrix, EveryElementIsExactOnWholeNumbers) {
   }
 }
 
-TEST_P(GramMatrix, AnUpdateByBlockGivesTheMatrixOfTheNewRows) {
-  const RowRange changed{70, 201};
-  for (const std::uint32_t rank : {7U, 67U}) {
-    run_on(GetParam(), [&](Backend& backend) {
-      const auto table = upload(backend, integer_table({300, rank, false}, 1));
-      const auto gram = backend.prepare_fixed(*table, {.kind = ObjectiveKind::kImplicitUnobserved});
-      if (!backend.update_gram(*gram, *table, changed, -1.0F)) return Outcome{};
-      backend.write_rows(*table, changed, integer_table({300, rank, false}, 2));
-      EXPECT_TRUE(backend.update_gram(*gram, *table, changed, 1.0F));
-      const auto probe = backend.gram(*upload(backend, integer_table({5, rank, false}, 3)));
-      EXPECT_EQ(backend.inner_product(*gram, *probe), backend.inner_product(*backend.gram(*table), *probe));
-      return Outcome{};
-    });
-  }
-}
-
 TEST_P(GramMatrix, ALoadedTriangleIsSymmetric) {
   run_on(GetParam(), [&](Backend& backend) {
     FactorTable probe({1, 3, false});

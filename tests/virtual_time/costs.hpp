@@ -49,13 +49,13 @@ inline constexpr std::array kPrices{
     Price{"a step of softmax, per interaction or negative", 30.0},
     Price{"drawing negatives, per candidate and anchor", 30.0},
     Price{"a step of SGD, per interaction", 100.0},
-    Price{"loading after a move, per interaction", 80.0},
-    Price{"packing in 32 bits, per row", 620.0},
-    Price{"packing in 16 bits, per row", 975.0},
-    Price{"packing in 8 bits, per row", 1120.0},
-    Price{"unpacking 32 bits, per row", 145.0},
-    Price{"unpacking 16 bits, per row", 280.0},
-    Price{"unpacking 8 bits, per row", 370.0},
+    Price{"loading after a move, per interaction", 25.0},
+    Price{"packing in 32 bits, per row", 430.0},
+    Price{"packing in 16 bits, per row", 550.0},
+    Price{"packing in 8 bits, per row", 650.0},
+    Price{"unpacking 32 bits, per row", 126.0},
+    Price{"unpacking 16 bits, per row", 150.0},
+    Price{"unpacking 8 bits, per row", 180.0},
 };
 
 class CostMeter {
@@ -122,11 +122,6 @@ class ChargingBackend final : public test::RecordingBackend {
   }
   std::unique_ptr<Buffer> load_gram(std::uint32_t rank, std::span<const float> packed) override {
     return inner().load_gram(rank, packed);
-  }
-  bool update_gram(Buffer& prepared, const Buffer& table, RowRange rows, float sign) override {
-    bool is_done = false;
-    meter_.charge(Work::kGram, rows.size(), [&] { is_done = inner().update_gram(prepared, table, rows, sign); });
-    return is_done;
   }
   void solve_rows(const SolveStep& step) override {
     const CompressedRows& entries = ratings_.at(step.ratings);

@@ -20,7 +20,6 @@
 #include "cluster/recovery/reconciliation.hpp"
 #include "cluster/run/sizing/layout.hpp"
 #include "support/inproc_communicator.hpp"
-#include "train/solvers/row_solver.hpp"
 #include "virtual_time/judge.hpp"
 #include "virtual_time/processor.hpp"
 
@@ -181,7 +180,7 @@ void Worker::start(double time) {
     DeadlineOptions& deadlines = options.deadlines.emplace();
     if (setup.method.level == "bounded") deadlines.most_misses.fill(TableLevel{Level::kBounded}.most_misses());
     deadlines.window_bytes = std::uint64_t{setup.config.replication.window_kib} << 10U;
-    deadlines.full_epochs = make_row_solver(setup.options)->full_sweep_epochs();
+    deadlines.full_epochs = full_epochs(setup.options, job_.layout);
   }
   const bool is_first = !node_;
   node_.emplace(options, 1);
@@ -207,7 +206,11 @@ void Worker::reconcile_blocks(Communicator& communicator) {
   layout.keeps_best = false;
   bool has_state = true;
   RecoveryFacts facts;
-  meter_.charge(Work::kMove, static_cast<double>(job_.setup.data.entries()) / job_.setup.workers, [&] {
+  const RowLengths lengths = job_.setup.data.lengths(layout.home);
+  EntryIndex entries = 0;
+  for (const RowRange rows : owned_rows(plan.of(layout.home), rank_))
+    entries += lengths.offsets[rows.end] - lengths.offsets[rows.begin];
+  meter_.charge(Work::kMove, static_cast<double>(entries), [&] {
     reconcile(trainer_, has_state, communicator, {1, layout, sharding(), {}}, facts);
   });
 }
@@ -357,8 +360,7 @@ void Worker::perform(const BeginSweep& e) {
   compute([this, e, rounds] { *rounds = trainer_.begin_sweep(e.epoch, e.side, e.iteration); },
           [this, e, number, rounds] {
             const bool compares_speeds = balancer_ && number == first_epoch_;
-            if (e.iteration && (trainer_.is_measured_together(e.epoch) || wants_to_adjourn_ || compares_speeds))
-              node_->deadlines()->epochs().call_barrier();
+            if (e.iteration && (wants_to_adjourn_ || compares_speeds)) node_->deadlines()->epochs().call_barrier();
             node_->sweep_begun(std::move(*rounds));
           });
 }

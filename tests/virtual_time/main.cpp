@@ -91,7 +91,8 @@ void run(const Arguments& arguments) {
   const LoadedData data = load_data(given.data, reading_rules(given), {}, pool, Log());
   const Config config = fit_settings(given, data.train);
   CostMeter meter;
-  JobSetup setup{data.train, config, train_options(config), arguments.workers, arguments.model == "als"};
+  JobSetup setup{data.train, config, train_options(config), arguments.workers,
+                 arguments.model == "als" && !arguments.profiles};
   setup.options.threads = 1;
   JobSetup trial = setup;
   trial.options.epochs = 4;

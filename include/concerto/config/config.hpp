@@ -240,6 +240,8 @@ struct EmulationConfig {
     std::optional<std::uint32_t> first_slow_rank{};  ///< nothing: the last ranks are the slow ones
   };
   std::vector<Phase> phases{};  ///< by rising time; before the first, the fields above hold
+  double pause_seconds = 0.0;   ///< The length of a pause, in which a worker computes nothing. 0 means no pauses.
+  double pause_share = 0.2;     ///< The fraction of each worker's time that its pauses fill.
 };
 
 struct Config {

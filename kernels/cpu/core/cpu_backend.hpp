@@ -97,7 +97,6 @@ class CpuBackend final : public Backend {
   // gram.cpp
   [[nodiscard]] std::unique_ptr<Buffer> gram(const Buffer& table) override;
   [[nodiscard]] std::unique_ptr<Buffer> load_gram(std::uint32_t rank, std::span<const float> packed) override;
-  [[nodiscard]] bool update_gram(Buffer& prepared, const Buffer& table, RowRange rows, float sign) override;
   [[nodiscard]] double inner_product(const Buffer& gram_a, const Buffer& gram_b) override;
 
   // rounding.cpp
@@ -150,8 +149,7 @@ class CpuBackend final : public Backend {
   [[nodiscard]] TopKResult top_k(const TopKQuery& query) override;
 
  private:
-  void round_range(const FactorTable& table, RowRange rows, RoundedTable& rounded);
-  void sum_gram(const FactorTable& table, RowRange rows, float sign, GramBuffer& gram);
+  void sum_gram(const FactorTable& table, GramBuffer& gram);
 
   ThreadPool& pool_;
   Gather gather_;

@@ -158,7 +158,6 @@ class CudaBackend final : public Backend, public Device {
   void read_rows(const Buffer& table, RowRange rows, FactorTable& host) const override;
   void begin_read(const Buffer& table, RowRange rows, FactorTable& host, std::span<float> state) override;
   void finish_reads() override { downloads_.finish(); }
-  [[nodiscard]] bool reads_beside_work() const noexcept override { return true; }
   void write_state(Buffer& table, RowRange rows, std::span<const float> state) override;
   void read_state(const Buffer& table, RowRange rows, std::span<float> state) const override;
   [[nodiscard]] std::unique_ptr<Buffer> load_ratings(const CompressedRows& ratings) override;
@@ -232,7 +231,6 @@ class CudaBackend final : public Backend, public Device {
 
   // resident/
   [[nodiscard]] std::unique_ptr<DeviceMemory> allocate(std::size_t floats, const char* what) override;
-  [[nodiscard]] std::unique_ptr<DeviceMemory> allocate_pinned(std::size_t floats) override;
   [[nodiscard]] std::unique_ptr<DeviceEvent> make_event() override;
   void record(DeviceEvent& event) override;
   void follow(const DeviceEvent& event) override;
@@ -251,10 +249,6 @@ class CudaBackend final : public Backend, public Device {
   void unpack_listed(const float* from, std::span<const RowIndex> rows, Buffer& buffer) override;
   void pick_listed(const float* from, std::span<const RowIndex> rows, std::size_t width, float* to) override;
   void add_to_listed(const float* from, std::span<const RowIndex> rows, std::size_t width, float* to) override;
-  void round_rows(Buffer& buffer, std::span<const RowRange> ranges, const float* before, std::span<std::byte> pinned,
-                  std::span<float> host_moves) override;
-  void upload_rounded(std::span<const std::span<const std::byte>> host, std::span<const RowRange> ranges,
-                      Buffer& buffer) override;
   void measure_finiteness(const Buffer& buffer, std::span<const RowRange> ranges, bool& is_finite) override;
   void measure_digests(const Buffer& buffer, std::span<const RowRange> blocks, bool has_rates,
                        std::span<std::uint64_t> digests) override;

@@ -10,17 +10,6 @@ namespace {
 
 constexpr unsigned kAddBlock = 256;
 
-class PinnedFloats final : public DeviceMemory {
- public:
-  PinnedFloats(std::size_t floats, int device) : bytes_(floats * sizeof(float), device) {}
-  std::span<float> floats() noexcept override {
-    return {static_cast<float*>(bytes_.data()), bytes_.size() / sizeof(float)};
-  }
-
- private:
-  PinnedBytes bytes_;
-};
-
 class PooledFloats final : public DeviceMemory {
  public:
   PooledFloats(MemoryPool& pool, std::size_t size, const char* what) : array_(pool, size, what) {}
@@ -57,10 +46,6 @@ __global__ void add_parts(const float* parts, std::uint64_t stride, std::uint64_
 
 std::unique_ptr<DeviceMemory> CudaBackend::allocate(std::size_t floats, const char* what) {
   return std::make_unique<PooledFloats>(pool_, floats, what);
-}
-
-std::unique_ptr<DeviceMemory> CudaBackend::allocate_pinned(std::size_t floats) {
-  return std::make_unique<PinnedFloats>(floats, stream_.device());
 }
 
 std::unique_ptr<DeviceEvent> CudaBackend::make_event() {

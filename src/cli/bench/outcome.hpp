@@ -119,6 +119,8 @@ struct CaseRecord {
   std::vector<LevelRecord> levels;
   std::optional<double> compute_to_bytes;  ///< of the baseline: seconds of computing to those that its bytes take
   std::vector<EmulationConfig::Phase> straggler_phases{};
+  double pause_seconds = 0.0;
+  double pause_share = 0.0;
   bool is_timed_to_end = false;  ///< The loss follows a schedule, so only finished runs are comparable.
 };
 

@@ -157,6 +157,7 @@ Json case_json(const CaseRecord& record, double target_within) {
                                         {"share", phase.slow_share},
                                         {"first_rank", or_null(phase.first_slow_rank)}});
   }
+  if (record.pause_seconds > 0.0) json["pauses"] = {{"seconds", record.pause_seconds}, {"share", record.pause_share}};
   json["pace"] = record.pace;
   json["encrypted"] = record.encrypted;
   json["limits"] = limits_json(record.of.limits);

@@ -97,7 +97,8 @@ bool asks_for_pace(const SweepCase& of) {
 
 /// Whether the case's own runs cannot tell its pace, which is that of ranks that nothing slows down.
 bool needs_calm_trial(const CaseRecord& record) {
-  return !record.straggler_phases.empty() || (record.of.epoch_seconds > 0.0 && record.stragglers);
+  return !record.straggler_phases.empty() || record.pause_seconds > 0.0 ||
+         (record.of.epoch_seconds > 0.0 && record.stragglers);
 }
 
 }  // namespace
@@ -290,6 +291,8 @@ class Runner::Impl {
     record.epochs = baseline.solver.epochs;
     record.pace = baseline.emulation.pace;
     record.straggler_phases = baseline.emulation.phases;
+    record.pause_seconds = baseline.emulation.pause_seconds;
+    record.pause_share = baseline.emulation.pause_share;
     if (const EmulationConfig& slow = baseline.emulation; slow.slow_ranks > 0) {
       record.stragglers = Stragglers{slow.slow_ranks, slow.slow_factor, slow.slow_share};
     }
@@ -323,7 +326,8 @@ class Runner::Impl {
     set_pace(at, record.of.epoch_seconds > 0.0 ? std::max(record.pace, kTrialPace) : kTrialPace);
     std::vector<std::string> calm;
     if (needs_calm_trial(record))
-      calm = {"emulation.phases=[]", "emulation.slow_ranks=0", "emulation.slow_factor=1", "emulation.slow_share=1"};
+      calm = {"emulation.phases=[]", "emulation.slow_ranks=0", "emulation.slow_factor=1", "emulation.slow_share=1",
+              "emulation.pause_seconds=0"};
     const int status = start_and_await(at, plan(record.of, 1).front(), folder, stop, calm);
     if (stop.stop_requested()) return false;
     if (status == 0) {

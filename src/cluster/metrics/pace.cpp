@@ -55,6 +55,20 @@ double slowness(const EmulationConfig& emulation, Rank rank, Rank ranks, std::ui
   return random.uniform() < phase.slow_share ? phase.slow_factor : 1.0;
 }
 
+/// Time is divided into cycles, each of which has one pause at a random place.
+double with_pauses(const EmulationConfig& emulation, Rank rank, double from_seconds, double seconds) noexcept {
+  if (emulation.pause_seconds == 0.0) return seconds;
+  constexpr double kShortestPause = 1e-3;  // It bounds the number of cycles in a step.
+  const double pause = std::max(emulation.pause_seconds, kShortestPause);
+  const double cycle = pause / emulation.pause_share;
+  for (auto number = static_cast<std::uint64_t>(from_seconds / cycle);; ++number) {
+    Random random(~emulation.seed, std::uint64_t{rank} << 40 | number);
+    const double begin = static_cast<double>(number) * cycle + random.uniform() * (cycle - pause);
+    if (!(begin <= from_seconds + seconds)) return seconds;
+    seconds += std::clamp(begin + pause - from_seconds, 0.0, pause);
+  }
+}
+
 Pace::Pace(const EmulationConfig& emulation, Rank rank, Rank ranks)
     : Pace(emulation, rank, ranks, clocks_of_the_machine()) {}
 
@@ -85,7 +99,8 @@ void Pace::step(std::uint32_t sweep, Side side, const std::function<void()>& wor
   const nanoseconds cpu_before = clocks_.cpu();
   work();
   const double cpu = seconds(clocks_.cpu() - cpu_before);
-  const double meant = length(sweep, side, seconds(begin - *training_began_), emulation_.pace * cpu);
+  const double from = seconds(begin - *training_began_);
+  const double meant = with_pauses(emulation_, rank_, from, length(sweep, side, from, emulation_.pace * cpu));
   const nanoseconds end = begin - behind_ + as_nanoseconds(meant);
   const nanoseconds done = clocks_.now();
   if (end > done) clocks_.sleep_until(end);

@@ -61,4 +61,9 @@ class Pace {
 [[nodiscard]] double slowness(const EmulationConfig& emulation, Rank rank, Rank ranks, std::uint32_t sweep, Side side,
                               double at_seconds = 0.0) noexcept;
 
+/// Returns how long a step lasts that begins at `from_seconds` and needs `seconds` between the worker's pauses. This is
+/// a pure function too.
+[[nodiscard]] double with_pauses(const EmulationConfig& emulation, Rank rank, double from_seconds,
+                                 double seconds) noexcept;
+
 }  // namespace concerto

@@ -110,7 +110,6 @@ bool Deadlines::enter_sweep() {
   if (is_new) {
     epochs_.begin_iteration();
     epoch_ = epochs_.completed() + 1;
-    if (before == 0) work_of_iteration_ = work_.front();
     work_ = {};
     last_busy_seconds_ = std::exchange(busy_seconds_, 0.0);
     has_skipped_ = false;
@@ -155,6 +154,7 @@ bool Deadlines::end_sweep() {
   for (Rank rank = 0; rank < job_.ranks; ++rank) {
     Peer& peer = peers_[rank];
     if (tallies_[rank]) {
+      if (iteration() == 0) tallies_[rank]->share = 1.0;  // A first epoch that is repeated would start afresh.
       peer.last_counted = epochs_.progress();
       peer.patience = 1.0;
     }

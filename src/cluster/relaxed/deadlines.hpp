@@ -23,10 +23,11 @@ struct DeadlineOptions {
   std::uint64_t window_bytes = std::uint64_t{1} << 20U;
   /// If this is not 0, no step reads rows that their owner has not confirmed within so many seconds.
   double sentinel_seconds = 0.0;
-  /// Nothing is skipped in the epochs up to this one, nor in the first iteration.
+  /// Nothing is skipped in the epochs up to this one. If it is 0, `eventual` may skip rows in the first iteration
+  /// of a new job. Nothing else is missed in the first iteration after connecting.
   std::uint32_t full_epochs = 0;
-  bool waits_for_all =
-      false;  ///< Whether every sweep has a collective operation, so that no worker may be left behind.
+  /// Whether every sweep has a collective operation, so that no worker may be left behind.
+  bool waits_for_all = false;
 };
 
 /// What a worker has measured.

@@ -24,6 +24,10 @@ bool Deadlines::is_full_iteration() const noexcept {
 
 /// However slow a worker is, it solves each block once in two epochs, or once in each fifteenth of a longer job.
 bool Deadlines::must_do(const PieceSlot& slot) const {
+  // The copies of a new job are equal from the start, so its rows need no first version.
+  if (iteration() == 0 && slot.kind == RoundKind::kRows && job_.completed_epochs == 0 && options_.full_epochs == 0 &&
+      std::ranges::min(options_.most_misses) == kAnyMisses)
+    return epochs_.is_last();
   const auto last = done_.find(slot);
   if (last == done_.end()) return is_full_iteration();
   const double most_epochs = std::max(2.0, job_.epochs / 15.0);
@@ -74,6 +78,7 @@ std::optional<StepOrder> Deadlines::begin_step(std::uint32_t index) {
     work_.front() += round.work;
   }
   if (!skips || round.pass > 0) work_.back() += round.work;
+  if (iteration() == 0) work_of_iteration_ += round.work;
   votes_ = round.kind == RoundKind::kTally && epochs_.is_called() && (is_whole_ || planted(NodeBug::kVoteWithGaps));
   StepOrder order{.block = round.block, .skips = skips, .votes = votes_, .is_first = iteration() == 0};
   order.version = version_of({sweep_, index});

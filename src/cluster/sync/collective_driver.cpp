@@ -2,9 +2,7 @@
 #include "cluster/sync/collective_driver.hpp"
 
 #include <algorithm>
-#include <atomic>
 #include <chrono>
-#include <deque>
 #include <exception>
 #include <future>
 #include <memory>
@@ -18,190 +16,22 @@
 #include "base/progress/activity.hpp"
 #include "cluster/checkpoint/run_snapshots.hpp"
 #include "cluster/exchange/critical_path.hpp"
-#include "cluster/exchange/rank_steps.hpp"
-#include "cluster/exchange/work_queue.hpp"
 #include "cluster/reads/published_factors.hpp"
-#include "cluster/relaxed/peer_mail.hpp"
-#include "comm/nccl/device_collectives.hpp"
+#include "cluster/sync/rank_driver.hpp"
 #include "monitor/worker_meter.hpp"
 
 namespace concerto {
 namespace {
 
-using Clock = std::chrono::steady_clock;
-
 /// Between two reports to the group, and two looks at it where nothing else wakes the driver.
 constexpr Tick kLookEvery{20};
-
-/// What others wait for of this rank.
-enum class Debt : std::uint8_t { kNone, kOfNode, kOfStep };
 
 /// Ends work on the compute lane that waits for other workers, after the driver has failed.
 struct WorkAbandoned : std::exception {};
 
-class Driver {
- public:
-  Driver(ShardedTrainer& trainer, Communicator& communicator, const RankRun& run)
-      : trainer_(trainer),
-        communicator_(communicator),
-        run_(run),
-        in_place_(run.may_exchange_in_place && !run.node.deadlines ? device_collectives(communicator) : nullptr),
-        node_(run.node, run.group.incarnation) {
-    if (node_.deadlines() != nullptr)
-      mail_.emplace(communicator, run.relaxed.number, run.relaxed.most_silent_seconds, *run.relaxed.meter);
-  }
-  RankOutcome run();
+}  // namespace
 
- private:
-  struct PendingExchange {
-    OperationHandle handle;
-    std::function<void()> done;
-  };
-
-  [[nodiscard]] Tick now() const { return std::chrono::duration_cast<Tick>(Clock::now() - origin_); }
-  [[nodiscard]] std::function<bool()> link_check() const {
-    if (in_place_ == nullptr) return nullptr;
-    return [link = &communicator_] { return link->failure().has_value(); };
-  }
-  [[nodiscard]] double computed_seconds() const {
-    return trainer_.compute_seconds() + run_.watch.held_seconds() - waited_seconds_;
-  }
-  void loop();
-  void look_at_exchanges();
-  void read_mail();
-  void run_relaxed_step(const RunStep& e);
-  void install_pieces(const InstallRows& e);
-  void compare_speeds(const InstallRows& e);
-  [[nodiscard]] bool is_asked_to_adjourn() const { return wants_rebalancing_ || run_.group.is_superseded(); }
-  [[nodiscard]] std::uint64_t bytes_sent() const {
-    return communicator_.counters().bytes_sent + (mail_ ? mail_->bytes_sent() : 0);
-  }
-  void perform_effects();
-  void report(Debt debt);
-  void fail(Failure failure);
-  void keep_what_came();
-  void end_epoch(bool goes_on);
-  void gather_snapshot(std::uint32_t epoch, const std::function<void()>& go_on);
-  void exchange_replicas(std::uint32_t epoch);
-  void hold_replicas();
-  /// On the compute lane, before a step. False: the run has failed meanwhile.
-  [[nodiscard]] bool sit_out_pause() const;
-  /// On the compute lane: lets this thread start an operation, and waits for it.
-  void exchange_for_lane(const std::function<OperationHandle(const OperationTag&)>& start);
-  [[nodiscard]] OperationHandle start_round(const OperationTag& tag, Transfer& transfer) {
-    return transfer.is_in_place() ? in_place_->exchange_in_place(tag, transfer.pieces(), transfer.order())
-                                  : communicator_.exchange(tag, transfer.pieces());
-  }
-  [[nodiscard]] WorkerLink make_link();
-
-  void perform(const ExchangeFacts& e) {
-    if (trainer_.has_facts()) return node_.facts_exchanged();
-    exchange(trainer_.facts(), e.operation, Purpose::kDataFacts, [this] {
-      trainer_.take_facts();
-      node_.facts_exchanged();
-    });
-  }
-  void perform(const BeginSweep& e);
-  void perform(const SendMessage& e) { mail_.value().queue(e); }
-  void perform(const RunStep& e) {
-    if (e.order) return run_relaxed_step(e);
-    compute(
-        [this, e] {
-          if (!sit_out_pause()) return;
-          run_.watch.paced(e.step.epoch, e.step.side, [&] { trainer_.run_step(e.step); });
-          log(trainer_.changed_rows(e.step));
-        },
-        [this, e] { node_.step_finished(e.step); });
-  }
-  void perform(const InstallRows& e) {
-    if (e.pieces) return install_pieces(e);
-    compute([this, e] { run_.watch.paced(e.step.epoch, e.step.side, [&] { trainer_.install(e.step); }); },
-            [this, e] {
-              std::erase(uninstalled_, e.step);
-              node_.rows_installed(e.step);
-            });
-  }
-  void perform(const MeasureEpoch& e);
-  void measure(const MeasureEpoch& e);
-  void perform(const DecideEpoch& e);
-  void perform(const ExchangeRows& e) {
-    const OperationTag tag{run_.membership, e.step.side == Side::kUsers ? Purpose::kUserRows : Purpose::kItemRows,
-                           e.operation, 0};
-    await(start_round(tag, trainer_.transfer(e.step)), [this, step = e.step] {
-      uninstalled_.push_back(step);
-      node_.rows_exchanged(step);
-    });
-  }
-  void perform(const ExchangeSums& e) {
-    exchange(trainer_.sums(), e.operation, Purpose::kEpochSums, [this] { node_.sums_exchanged(); });
-  }
-  void perform(const PrepareResult&) {
-    enter_phase(JobPhase::kEvaluating);
-    compute([this] { trainer_.prepare_result(); }, [this] { node_.result_prepared(); });
-  }
-  void perform(const ExchangeResult& e) {
-    exchange(trainer_.result(), e.operation, Purpose::kResultRows, [this] { node_.result_exchanged(); });
-  }
-  void perform(const MeasureResult&) {
-    compute([this] { trainer_.measure_result(); }, [this] { node_.result_measured(); });
-  }
-  void perform(const TakeResult&) {
-    compute([this] { trainer_.take_result(); }, [this] { node_.result_taken(); });
-  }
-  void perform(const MeetAtEnd& e) {
-    const OperationTag tag{run_.membership, Purpose::kEndOfTraining, e.operation, 0};
-    await(communicator_.barrier(tag), [this] { node_.met_at_end(); });
-  }
-  static void perform(const FinishRun&) {}
-
-  /// Does `work` on the compute lane, then `finished` on this thread.
-  void compute(std::function<void()> work, std::function<void()> finished);
-  void log(const std::vector<TableRows>& changed) {
-    if (run_.watch.versions == nullptr) return;
-    for (const auto& [side, rows] : changed) run_.watch.versions->add(side, rows, trainer_.host_table(side));
-  }
-  void exchange(const Exchange& what, std::uint64_t operation, Purpose purpose, std::function<void()> done);
-  /// Does `done` on this thread when the operation is done.
-  void await(OperationHandle operation, std::function<void()> done);
-
-  ShardedTrainer& trainer_;
-  Communicator& communicator_;
-  const RankRun& run_;
-  DeviceCollectives* in_place_;  ///< null: steps exchange host memory
-  Clock::time_point origin_ = Clock::now();
-  WorkQueue events_;
-  Doorbell bell_{events_};
-  Node node_;
-  std::optional<PeerMail> mail_;  ///< At a relaxed level.
-  bool has_broken_link_ = false;
-  std::uint32_t iteration_ = 0;  ///< Of the present sweep. Only the compute lane uses it.
-  std::atomic<bool> wants_rebalancing_ = false;
-  std::deque<PendingExchange> exchanges_;
-  std::vector<StepId> uninstalled_;  ///< whose rows have come
-  ReplicaExchange replicas_;
-  std::vector<OperationHandle> replica_receipts_;  ///< of replicas_.others
-  std::size_t replicas_under_way_ = 0;
-  std::atomic<bool> awaits_peers_ = false;  ///< the steps of the epoch have ended here
-  bool awaits_replicas_ = false;            ///< the epoch is measured
-  std::atomic<bool> has_failed_{false};     ///< the compute lane begins nothing more
-  std::optional<FailRun> failed_work_;      ///< written by the compute lane before it sets that
-  bool is_own_failure_ = false;             ///< this thread knows of that
-  Tick next_report_{0};
-  std::uint64_t bytes_before_ = communicator_.counters().bytes_sent;  ///< Preparing the data belongs to no epoch.
-  double waited_seconds_ = 0.0;  ///< The time that compute effects have waited for other workers.
-  double computed_before_epoch_ = computed_seconds();
-  std::vector<double> epoch_seconds_;  ///< by worker
-                                       // A failed exchange may use its buffers until it is aborted, so it has copies of
-                                       // those of the compute lane.
-  std::vector<std::byte> team_given_;
-  std::vector<std::byte> sorted_bytes_;  ///< The buffer of the all-gather that is under way.
-  std::vector<std::byte> team_received_;
-  std::uint64_t team_exchanges_ = 0;
-  RankOutcome outcome_;
-  std::optional<ComputeLane> lane_;
-};
-
-void Driver::compute(std::function<void()> work, std::function<void()> finished) {
+void RankDriver::compute(std::function<void()> work, std::function<void()> finished) {
   lane_->push([this, work = std::move(work), finished = std::move(finished)] {
     if (has_failed_) return;
     try {
@@ -234,7 +64,7 @@ void Driver::compute(std::function<void()> work, std::function<void()> finished)
 }
 
 /// NCCL trusts its callers, so the workers compare the sizes of all rounds of a sweep before it sees any.
-void Driver::perform(const BeginSweep& e) {
+void RankDriver::perform(const BeginSweep& e) {
   enter_phase(JobPhase::kTraining);
   const auto rounds = std::make_shared<std::vector<SweepRound>>();
   const auto needs_barrier = std::make_shared<bool>(false);
@@ -260,67 +90,7 @@ void Driver::perform(const BeginSweep& e) {
       });
 }
 
-void Driver::run_relaxed_step(const RunStep& e) {
-  const auto pieces = std::make_shared<std::vector<Piece>>();
-  compute(
-      [this, e, pieces] {
-        if (!sit_out_pause()) return;
-        const auto step = [&] {
-          *pieces = trainer_.make_pieces(e.step, e.order.value(), run_.successors.value_or(std::vector<Rank>()));
-        };
-        // As at the level strong, an emulation does not stretch the measuring of an epoch.
-        trainer_.is_tally(e.step) ? step() : run_.watch.paced(iteration_, e.step.side, step);
-        if (!e.order.value().skips) log(trainer_.changed_rows(e.step));
-      },
-      [this, step = e.step, pieces] { node_.step_finished(step, std::move(*pieces)); });
-}
-
-void Driver::install_pieces(const InstallRows& e) {
-  compare_speeds(e);
-  const auto drift = std::make_shared<double>(0.0);
-  compute(
-      [this, e, drift] {
-        run_.watch.paced(iteration_, e.step.side, [&] { *drift = trainer_.take_pieces(e.step, e.pieces.value()); });
-      },
-      [this, step = e.step, drift] {
-        RelaxedMeter& meter = *run_.relaxed.meter;
-        meter.record_drift(*drift);
-        meter.record_figures(node_.deadlines()->take_figures());
-        if (*drift > run_.relaxed.max_drift.value_or(*drift)) {
-          meter.begin_synchronization(*drift);
-          node_.deadlines()->epochs().call_barrier();
-        }
-        node_.rows_installed(step);
-      });
-}
-
-void Driver::compare_speeds(const InstallRows& e) {
-  std::vector<double> seconds;
-  for (const Piece& piece : e.pieces.value()) {
-    if (piece.slot.kind != RoundKind::kTally || !piece.is_current) continue;
-    seconds.push_back(piece.tally.seconds);
-    if (piece.sender == run_.node.rank && run_.watch.meter != nullptr)
-      run_.watch.meter->record_pass(piece.tally.share / run_.node.ranks);
-  }
-  if (!run_.rebalances || wants_rebalancing_ || seconds.size() < run_.node.ranks) return;
-  EpochRecord record;
-  record.epoch = e.step.epoch;
-  if (node_.deadlines()->epochs().is_last()) record.last_epoch = record.epoch;
-  wants_rebalancing_ = run_.rebalances(record, seconds);
-}
-
-/// No operation is under way between barriers, so one is started to let the communicator fail with the right suspect.
-void Driver::read_mail() {
-  const double seconds = std::chrono::duration<double>(Clock::now() - origin_).count();
-  node_.deadlines()->time_passed(seconds);
-  for (auto& [sender, message] : mail_.value().receive(seconds)) node_.deadlines()->receive(sender, std::move(message));
-  if (has_broken_link_ || !node_.is_between_barriers()) return;
-  const std::optional<Rank> peer = mail_.value().broken_link();
-  has_broken_link_ = peer.has_value();
-  if (peer) await(communicator_.receive({run_.membership, Purpose::kItemRows}, *peer, {}), [] {});
-}
-
-void Driver::exchange_for_lane(const std::function<OperationHandle(const OperationTag&)>& start) {
+void RankDriver::exchange_for_lane(const std::function<OperationHandle(const OperationTag&)>& start) {
   const PeerWait waiting;
   const auto done = std::make_shared<std::promise<void>>();
   const std::future<void> arrival = done->get_future();
@@ -336,7 +106,7 @@ void Driver::exchange_for_lane(const std::function<OperationHandle(const Operati
   awaits_peers_ = false;
 }
 
-WorkerLink Driver::make_link() {
+WorkerLink RankDriver::make_link() {
   const auto all_to_all = [this](std::span<const std::byte> given, std::span<std::byte> received,
                                  std::span<const std::size_t> sizes) {
     team_given_.assign(given.begin(), given.end());
@@ -353,12 +123,12 @@ WorkerLink Driver::make_link() {
   return {{{run_.node.rank, run_.node.ranks}, all_to_all}, exchange, link_check()};
 }
 
-bool Driver::sit_out_pause() const {
+bool RankDriver::sit_out_pause() const {
   while (run_.group.is_paused() && !has_failed_) std::this_thread::sleep_for(kLookEvery);
   return !has_failed_;
 }
 
-void Driver::perform(const MeasureEpoch& e) {
+void RankDriver::perform(const MeasureEpoch& e) {
   enter_phase(JobPhase::kEvaluating);
   if (mail_) {
     run_.relaxed.meter->end_synchronization();
@@ -379,7 +149,7 @@ void Driver::perform(const MeasureEpoch& e) {
 
 /// Replicas travel while the epoch is measured. A rank gives its sums only when it has them, so that an epoch which
 /// anyone has decided outlives any rank.
-void Driver::measure(const MeasureEpoch& e) {
+void RankDriver::measure(const MeasureEpoch& e) {
   if (run_.successors) {
     compute(
         [this, e] {
@@ -399,7 +169,7 @@ void Driver::measure(const MeasureEpoch& e) {
       });
 }
 
-void Driver::exchange_replicas(std::uint32_t epoch) {
+void RankDriver::exchange_replicas(std::uint32_t epoch) {
   const OperationTag tag{run_.membership, Purpose::kRecovery, epoch, 2};
   const auto done = [this] {
     if (--replicas_under_way_ == 0 && std::exchange(awaits_replicas_, false)) node_.epoch_measured();
@@ -416,7 +186,7 @@ void Driver::exchange_replicas(std::uint32_t epoch) {
   }
 }
 
-void Driver::hold_replicas() {
+void RankDriver::hold_replicas() {
   for (std::size_t k = 0; k < replica_receipts_.size(); ++k) {
     if (replica_receipts_[k]->state() == OperationState::kDone) trainer_.holdings().put(replicas_.others[k]);
   }
@@ -424,7 +194,7 @@ void Driver::hold_replicas() {
   replicas_ = {};
 }
 
-void Driver::perform(const DecideEpoch& e) {
+void RankDriver::perform(const DecideEpoch& e) {
   const auto goes_on = std::make_shared<bool>(false);
   compute(
       [this, e, goes_on] {
@@ -447,7 +217,7 @@ void Driver::perform(const DecideEpoch& e) {
       });
 }
 
-void Driver::end_epoch(bool goes_on) {
+void RankDriver::end_epoch(bool goes_on) {
   const auto conclude = [this, goes_on](bool adjourns) {
     outcome_.is_adjourned = adjourns;
     adjourns ? node_.adjourn() : node_.epoch_decided(goes_on);
@@ -463,7 +233,7 @@ void Driver::end_epoch(bool goes_on) {
 }
 
 /// Collectives must begin in the same order on all workers, so only the last batch travels beside the next epoch.
-void Driver::gather_snapshot(std::uint32_t epoch, const std::function<void()>& go_on) {
+void RankDriver::gather_snapshot(std::uint32_t epoch, const std::function<void()>& go_on) {
   const auto gather = run_.snapshots != nullptr ? run_.snapshots->next_gather_batch() : std::nullopt;
   if (!gather) return go_on();
   const bool is_last = run_.snapshots->is_last_batch();
@@ -477,7 +247,7 @@ void Driver::gather_snapshot(std::uint32_t epoch, const std::function<void()>& g
 }
 
 /// Each run of a worker's blocks takes a message to every peer, so small buffers are first sorted by owner.
-void Driver::exchange(const Exchange& what, std::uint64_t operation, Purpose purpose, std::function<void()> done) {
+void RankDriver::exchange(const Exchange& what, std::uint64_t operation, Purpose purpose, std::function<void()> done) {
   constexpr std::size_t kMostSortedBytes = std::size_t{4} << 20U;
   const OperationTag tag{run_.membership, purpose, operation, 0};
   if (what.buffer.size() > kMostSortedBytes)
@@ -499,13 +269,13 @@ void Driver::exchange(const Exchange& what, std::uint64_t operation, Purpose pur
   });
 }
 
-void Driver::await(OperationHandle operation, std::function<void()> done) {
+void RankDriver::await(OperationHandle operation, std::function<void()> done) {
   exchanges_.push_back({std::move(operation), std::move(done)});
   events_.push([] {});  // it may be done already
 }
 
 /// Collectives complete in order, and so do the passes between two ranks; the first that failed ends them all.
-void Driver::look_at_exchanges() {
+void RankDriver::look_at_exchanges() {
   // Read from the last to the first: where two end meanwhile, the later is not seen without the earlier.
   std::vector<OperationState> states(exchanges_.size());
   for (std::size_t at = states.size(); at-- > 0;) states[at] = exchanges_[at].handle->state();
@@ -526,19 +296,19 @@ void Driver::look_at_exchanges() {
   }
 }
 
-void Driver::perform_effects() {
+void RankDriver::perform_effects() {
   for (auto effects = node_.take_effects(); !effects.empty(); effects = node_.take_effects()) {
     for (const Effect& effect : effects) std::visit([this](const auto& e) { perform(e); }, effect);
   }
   if (mail_) mail_->flush();
 }
 
-void Driver::fail(Failure failure) {
+void RankDriver::fail(Failure failure) {
   has_failed_ = true;
   if (!outcome_.failure) outcome_.failure = std::move(failure);
 }
 
-void Driver::report(Debt debt) {
+void RankDriver::report(Debt debt) {
   next_report_ = now() + kLookEvery;
   const CommCounters counters = communicator_.counters();
   outcome_.progress = run_.progress + trainer_.progress() + counters.bytes_sent + counters.bytes_received;
@@ -549,7 +319,7 @@ void Driver::report(Debt debt) {
   run_.group.report(heartbeat, "in " + node_.place());
 }
 
-void Driver::loop() {
+void RankDriver::loop() {
   if (mail_ && trainer_.is_closing()) node_.deadlines()->epochs().close();
   node_.start();
   while (!node_.is_over() && !outcome_.failure) {
@@ -564,13 +334,13 @@ void Driver::loop() {
 }
 
 /// Rows that have come may be all that is left of a lost rank's work.
-void Driver::keep_what_came() {
+void RankDriver::keep_what_came() {
   hold_replicas();
   if (failed_work_ || in_place_ != nullptr || !run_.keeps_late_rows) return;
   for (const StepId& step : uninstalled_) trainer_.install(step);
 }
 
-RankOutcome Driver::run() {
+RankOutcome RankDriver::run() {
   communicator_.on_change(bell_.ringer());
   if (mail_) communicator_.mailbox().on_letter(bell_.ringer());
   trainer_.connect(make_link());
@@ -610,10 +380,8 @@ RankOutcome Driver::run() {
   return std::move(outcome_);
 }
 
-}  // namespace
-
 RankOutcome drive_rank(ShardedTrainer& trainer, Communicator& communicator, const RankRun& run) {
-  return Driver(trainer, communicator, run).run();
+  return RankDriver(trainer, communicator, run).run();
 }
 
 }  // namespace concerto

@@ -34,6 +34,22 @@ RowEncoding MirroringWay::encoding_of(const StepId& step, const StepOrder& order
   return sharding.sends_changes || sharding.sends_halves ? RowEncoding::kInt16 : RowEncoding::kExact;
 }
 
+/// The first change of a row has no direction that is worth following, so it gets no momentum. A move of blocks after
+/// the first epoch mixes such rows with the others.
+std::vector<Piece> MirroringWay::make_rows(const StepId& step, const StepOrder& order) {
+  if (order.skips) {
+    if (order.is_first) untrained_.insert({side_, order.block});
+    return {};
+  }
+  const double momentum = run_.momentum;
+  if (order.is_first && step.epoch == 2 && run_.sharding.is_leased) run_.momentum /= 2;
+  if (untrained_.erase({side_, order.block}) > 0) run_.momentum = 0.0;
+  std::vector<Piece> pieces = codec_.publish(run_.table(side_).store, route_of(side_, order.block),
+                                             encoding_of(step, order), order.absent, [&] { solve_rows(step); });
+  run_.momentum = momentum;
+  return pieces;
+}
+
 std::vector<Piece> MirroringWay::make_pieces(const StepId& step, const StepOrder& order) {
   SweepRound& round = rounds_[step.round];
   round.block = order.block;
@@ -42,13 +58,12 @@ std::vector<Piece> MirroringWay::make_pieces(const StepId& step, const StepOrder
   if (round.kind == RoundKind::kSamples)
     return codec_.publish(run_.other(side_).store, to_pool_, encoding, order.absent, {});
   begin_solving();
+  if (round.kind == RoundKind::kRows) return make_rows(step, order);
   if (order.skips) {
     if (round.kind == RoundKind::kPartialSums) wide_.value().skip_sums(round, scratch_);
     return {};
   }
   RowStore& owners = run_.table(side_).store;
-  if (round.kind == RoundKind::kRows)
-    return codec_.publish(owners, route_of(side_, round.block), encoding, order.absent, [&] { solve_rows(step); });
   if (round.kind != RoundKind::kWideRows) return compute_pieces(step);
   WideRows& wide = wide_.value();
   std::vector<Piece> pieces = codec_.publish(owners, wide.route(round.block), encoding, order.absent,

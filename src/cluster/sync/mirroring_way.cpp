@@ -82,15 +82,20 @@ void MirroringWay::solve_final_users() {
 void MirroringWay::visit_interactions(bool is_needed, const VisitRows& visit) {
   if (!run_.has_mirrors()) return ShardedWay::visit_interactions(is_needed, visit);
   fill_mirrors();
-  const Side home = run_.sharding.home;
+  const Side home = run_.loss_side();
   Mirrors& columns = mirrors(other_side(home));
   if (!(is_fetched() ? team().any(is_needed) : is_needed)) return;
-  if (!is_fetched()) return visit(run_.home().own, columns.table().buffer());
+  if (!is_fetched()) return visit(run_.table(home).own, columns.table().buffer());
   for (std::uint32_t round = 0; round < columns.routes().size(); ++round) {
     const RowRoute& route = columns.routes()[round];
     columns.table().unpack_listed(move_now(route, run_.other(home).store).data(), route.received.rows());
     if (is_needed) visit(own_rows_of(home, round), columns.table().buffer());
   }
+}
+
+std::span<const float> MirroringWay::item_gram() const {
+  CONCERTO_CHECK(side_ == Side::kUsers, "the loss is measured after a sweep over the users");
+  return totals_.floats();
 }
 
 MirrorCopy MirroringWay::copy_mirrors(bool is_needed) {
@@ -146,6 +151,11 @@ void MirroringWay::deal(Side side, const std::vector<bool>& is_solved) {
   Dealt& mine = dealt(side);
   TableShards shards = run_.plan.of(side);
   mine.rounds = run_.sharding.rounds_of(side);
+  if (run_.sharding.is_relaxed) {  // More rounds than any worker has blocks would be empty.
+    std::vector<std::uint32_t> owned(run_.sharding.ranks, 0);
+    for (const Rank owner : shards.owners) ++owned[owner];
+    mine.rounds = std::clamp(std::ranges::max(owned), 1U, mine.rounds);
+  }
   deal_rounds(shards, run_.sharding.ranks, mine.rounds, is_solved,
               is_fetched() || run_.sharding.is_on_gpus || run_.sharding.is_relaxed);
   if (shards.rounds != mine.shards.rounds) mine.to_replicas.clear();
@@ -200,7 +210,15 @@ void MirroringWay::connect() {
   }
 }
 
-void MirroringWay::fill_mirrors() {
+void MirroringWay::fill_rounded(const RowRoute& route, Side side) {
+  const RoundShape shape{route.shape.to, route.shape.from, codec_.width(RowEncoding::kInt8)};
+  const std::vector<float> sent = codec_.encode(run_.table(side).store, route.sent.rows(), RowEncoding::kInt8, [] {});
+  const auto pack = [&](std::span<float> outgoing) { copy_from_host(run_.backend, sent, outgoing); };
+  codec_.install(copy_to_host(run_.backend, move_now(shape, pack)), RowEncoding::kInt8, copies_of(side),
+                 route.received.rows());
+}
+
+void MirroringWay::fill_mirrors(RowEncoding encoding) {
   if (!is_connected_) connect();
   if (std::exchange(is_connected_, true) && are_filled_) return;
   are_filled_ = false;
@@ -209,8 +227,11 @@ void MirroringWay::fill_mirrors() {
     for (std::uint32_t tile = 0; has_wide_rows(side) && tile < wide_->tiles(); ++tile)
       wide_->write(tile, move_now(wide_->route(tile), owners).data());
     if (!run_.has_mirrors() || is_fetched() || !dealt(side).exchanges) continue;
-    for (const RowRoute& route : mirrors(side).routes())
-      copies_of(side).unpack_listed(move_now(route, owners).data(), route.received.rows());
+    for (const RowRoute& route : mirrors(side).routes()) {
+      encoding == RowEncoding::kInt8
+          ? fill_rounded(route, side)
+          : copies_of(side).unpack_listed(move_now(route, owners).data(), route.received.rows());
+    }
   }
   are_filled_ = true;
   run_.last_mirrors = {};
@@ -234,7 +255,7 @@ void MirroringWay::open_sweep(Side side, bool is_relaxed) {
   sampled_ = {};
   side_ = side;
   is_solving_ = false;
-  fill_mirrors();
+  fill_mirrors(rounds_rows() && run_.epoch == 1 ? RowEncoding::kInt8 : RowEncoding::kExact);
   Dealt& mine = dealt(side);
   TrainedTable& moved = run_.table(side);
   moved.known_gram.clear();

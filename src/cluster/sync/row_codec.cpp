@@ -13,11 +13,6 @@ auto row_of(Floats& all, std::size_t k, std::size_t width) {
   return std::span(all).subspan(k * width, width);
 }
 
-template <class Values>
-auto rows_of(Values& all, RowRange rows, std::size_t width = 1) {
-  return std::span(all).subspan(rows.begin * width, rows.size() * width);
-}
-
 }  // namespace
 
 Payload make_payload(std::span<const float> values) {
@@ -41,16 +36,28 @@ std::size_t RowCodec::width(RowEncoding encoding) const noexcept {
   return (bytes + sizeof(float) - 1) / sizeof(float);
 }
 
-void RowCodec::for_each_batch(std::size_t rows, const std::function<void(RowRange, std::span<float>)>& visit) const {
+/// A CPU visits rows without biases where they are. Other rows are copied, on a CPU in parts that stay in the cache.
+template <class Visit>
+void RowCodec::visit_rows(RowStore& store, std::span<const RowIndex> rows, bool reads, bool writes,
+                          const Visit& visit) const {
   constexpr std::size_t kRowsAlone = 32;
   constexpr std::size_t kRowsOfThread = 1024;
+  const std::size_t floats = halves_.row_floats();
+  const bool is_on_gpu = device_of(*backend_) != nullptr;
+  if (!is_on_gpu && store.is_shared() && !store.shape().biases) {
+    FactorTable& table = store.factors();
+    return for_each_index(*backend_, rows.size(), [&](std::size_t k) { visit(k, table.row(rows[k]).first(floats)); });
+  }
   const ThreadPool* const pool = backend_->host_threads();
   std::size_t batch = pool != nullptr && pool->size() > 1 ? kRowsOfThread * pool->size() : kRowsAlone;
-  if (device_of(*backend_) != nullptr) batch = rows;
-  std::vector<float> values(std::min(batch, rows) * halves_.row_floats());
-  for (std::size_t first = 0; first < rows; first += batch) {
-    const RowRange part{static_cast<RowIndex>(first), static_cast<RowIndex>(std::min(rows, first + batch))};
-    visit(part, std::span(values).first(part.size() * halves_.row_floats()));
+  if (is_on_gpu) batch = rows.size();
+  std::vector<float> room(std::min(batch, rows.size()) * floats);
+  for (std::size_t first = 0; first < rows.size(); first += batch) {
+    const std::span<const RowIndex> part = rows.subspan(first, std::min(batch, rows.size() - first));
+    const std::span<float> values = std::span(room).first(part.size() * floats);
+    if (reads) read(store, part, values);
+    for_each_index(*backend_, part.size(), [&](std::size_t k) { visit(first + k, row_of(values, k, floats)); });
+    if (writes) write(values, store, part);
   }
 }
 
@@ -77,41 +84,29 @@ std::vector<float> RowCodec::encode(RowStore& store, std::span<const RowIndex> r
     read(store, rows, encoded);
     return encoded;
   }
-  for_each_batch(rows.size(), [&](RowRange part, std::span<float> solved) {
-    read(store, rows_of(rows, part), solved);
-    const std::span<float> rounded = is_halved ? solved : rows_of(bases, part, floats);
-    for_each_index(*backend_, part.size(), [&](std::size_t k) {
-      const std::span<std::byte> to = std::as_writable_bytes(row_of(encoded, part.begin + k, encoded_floats));
-      is_halved
-          ? halves_.pack(row_of(solved, k, floats), to.first(halves_.row_bytes()))
-          : changes_.encode(row_of(rounded, k, floats), row_of(solved, k, floats), to.first(changes_.row_bytes()));
-    });
-    if (!solve) return;
-    decode(rows_of(encoded, part, encoded_floats), encoding, rounded);
-    if (is_halved) write(rounded, store, rows_of(rows, part));
+  visit_rows(store, rows, true, solve && is_halved, [&](std::size_t k, std::span<float> solved) {
+    const std::span<float> to = row_of(encoded, k, encoded_floats);
+    const std::span<float> rounded = is_halved ? solved : row_of(bases, k, floats);
+    is_halved ? halves_.pack(solved, std::as_writable_bytes(to).first(halves_.row_bytes()))
+              : changes_.encode(rounded, solved, std::as_writable_bytes(to).first(changes_.row_bytes()));
+    if (solve) decode(to, encoding, rounded);
   });
   if (solve && !is_halved) write(bases, store, rows);  // Not earlier, because a row may be listed again.
   return encoded;
 }
 
-void RowCodec::decode(std::span<const float> encoded, RowEncoding encoding, std::span<float> values) const {
-  const std::size_t floats = halves_.row_floats();
-  const std::size_t encoded_floats = width(encoding);
-  for_each_index(*backend_, values.size() / floats, [&](std::size_t k) {
-    const std::span<const std::byte> from = std::as_bytes(row_of(encoded, k, encoded_floats));
-    encoding == RowEncoding::kInt16 ? halves_.unpack(from.first(halves_.row_bytes()), row_of(values, k, floats))
-                                    : changes_.apply(from.first(changes_.row_bytes()), row_of(values, k, floats));
-  });
+void RowCodec::decode(std::span<const float> encoded, RowEncoding encoding, std::span<float> row) const {
+  encoding == RowEncoding::kInt16 ? halves_.unpack(std::as_bytes(encoded).first(halves_.row_bytes()), row)
+                                  : changes_.apply(std::as_bytes(encoded).first(changes_.row_bytes()), row);
 }
 
 void RowCodec::install(std::span<const float> encoded, RowEncoding encoding, RowStore& store,
                        std::span<const RowIndex> rows) const {
   if (encoding == RowEncoding::kExact) return write(encoded, store, rows);
-  for_each_batch(rows.size(), [&](RowRange part, std::span<float> values) {
-    if (encoding == RowEncoding::kChanges) read(store, rows_of(rows, part), values);
-    if (encoding == RowEncoding::kInt8) std::ranges::fill(values, 0.0F);
-    decode(rows_of(encoded, part, width(encoding)), encoding, values);
-    write(values, store, rows_of(rows, part));
+  const std::size_t encoded_floats = width(encoding);
+  visit_rows(store, rows, encoding == RowEncoding::kChanges, true, [&](std::size_t k, std::span<float> row) {
+    if (encoding == RowEncoding::kInt8) std::ranges::fill(row, 0.0F);
+    decode(row_of(encoded, k, encoded_floats), encoding, row);
   });
 }
 

@@ -39,12 +39,14 @@ class RowCodec {
   bool install(const Piece& piece, const RowRoute& route, RowStore& store, const RowList& rows) const;
 
  private:
-  /// Calls `visit` with parts of so many rows, and with room for their values. On a CPU, a part stays in the cache.
-  void for_each_batch(std::size_t rows, const std::function<void(RowRange, std::span<float>)>& visit) const;
+  /// Calls `visit` with the number and the values of each listed row. `reads` says that it needs the values, and
+  /// `writes` that it changes them.
+  template <class Visit>
+  void visit_rows(RowStore& store, std::span<const RowIndex> rows, bool reads, bool writes, const Visit& visit) const;
   void read(const RowStore& store, std::span<const RowIndex> rows, std::span<float> values) const;
   void write(std::span<const float> values, RowStore& store, std::span<const RowIndex> rows) const;
-  /// With 8 bits, `values` must have the bases.
-  void decode(std::span<const float> encoded, RowEncoding encoding, std::span<float> values) const;
+  /// With 8 bits, `row` must have the base.
+  void decode(std::span<const float> encoded, RowEncoding encoding, std::span<float> row) const;
 
   Backend* backend_;
   QuantizedRows halves_;

@@ -64,6 +64,8 @@ class ShardedTrainer::Impl {
   bool is_at_barrier_ = false;  ///< Whether all workers measure the epoch that is decided next.
   Exchange tallied_sums_;       ///< Empty unless this worker's last tally had its part of the loss.
   bool has_tallied_loss_ = false;
+  bool is_first_iteration_ = false;
+  bool has_anyone_untrained_rows_ = false;  ///< According to the tallies of the first iteration.
 
  private:
   void take_entries(const ShardPlan& plan, Rank place);
@@ -273,8 +275,10 @@ std::vector<Piece> ShardedTrainer::Impl::make_tally(std::uint32_t epoch, const S
   if (order.votes) return make_tallies(run_.sharding, {}, {}, {});
   const bool is_saved = run_.is_home_apart && run_.sharding.is_elastic;
   const BlockParcel replicas = is_saved ? save_epoch(epoch, {}).own : BlockParcel();
-  training_->measure_loss(epoch);
-  tallied_sums_ = training_->sums();
+  if (!way_->has_untrained_rows()) {  // Their loss takes a pass over all interactions, for which it is too slow.
+    training_->measure_loss(epoch);
+    tallied_sums_ = training_->sums();
+  }
   return make_tallies(run_.sharding, tallied_sums_, replicas, successors);
 }
 
@@ -362,6 +366,7 @@ void ShardedTrainer::connect(WorkerLink link) {
   CONCERTO_CHECK(!link.has_failed || is_on_gpu(), "only a GPU exchanges in place");
   impl_->run_.has_link_failed = link.has_failed;
   impl_->link_ = std::move(link);
+  impl_->has_anyone_untrained_rows_ = false;
   impl_->way_->forget_peers();
 }
 bool ShardedTrainer::is_on_gpu() const noexcept {
@@ -396,6 +401,7 @@ void ShardedTrainer::install(const StepId& step) {
 std::vector<Piece> ShardedTrainer::make_pieces(const StepId& step, const StepOrder& order,
                                                std::span<const Rank> successors) {
   impl_->run_.advance(1);
+  impl_->is_first_iteration_ = order.is_first;
   return impl_->timed([&] {
     return impl_->is_tally(step) ? impl_->make_tally(step.epoch, order, successors)
                                  : impl_->way_->make_pieces(step, order);
@@ -409,6 +415,8 @@ double ShardedTrainer::take_pieces(const StepId& step, std::span<const Piece> pi
         take_tallies(impl_->run_, pieces, impl_->is_tally(step) ? impl_->tallied_sums_ : Exchange()) &&
         !impl_->tallied_sums_.blocks.empty();
   });
+  impl_->has_anyone_untrained_rows_ =
+      impl_->is_first_iteration_ && std::ranges::any_of(pieces, [](const Piece& one) { return one.tally.share < 1.0; });
   return impl_->way_->take_drift();
 }
 bool ShardedTrainer::is_tally(const StepId& step) const {
@@ -438,7 +446,7 @@ void ShardedTrainer::confirm_steps() noexcept {
 }
 void ShardedTrainer::measure(std::uint32_t epoch, bool stop, bool adjourn) {
   impl_->is_at_barrier_ = true;
-  impl_->timed([&] { impl_->training_->measure(epoch, stop, adjourn); });
+  impl_->timed([&] { impl_->training_->measure(epoch, stop, adjourn, !impl_->has_anyone_untrained_rows_); });
 }
 bool ShardedTrainer::decide(std::uint32_t epoch) {
   if (impl_->run_.options.traits().solves_rows && !holdings().blocks().empty()) {

@@ -44,6 +44,17 @@ std::uint32_t best_rounds(const TrainOptions& options, RowIndex users, RowIndex 
   return static_cast<std::uint32_t>(std::clamp(steps, kFewest, kMost));
 }
 
+std::uint32_t full_epochs(const TrainOptions& options, const ShardedOptions& sharding) {
+  constexpr std::uint32_t kLeastEpochsToCatchUp = 8;
+  // An epoch with skipped rows can score worse than the one before, which early stopping would take for overfitting.
+  if (options.stop_after > 0) return options.epochs;
+  // Rows that keep a normally distributed start mislead their readers. Replicas may start with different values.
+  const std::unique_ptr<RowSolver> solver = make_row_solver(options);
+  const bool may_skip_first =
+      solver->starts_positive() && sharding.is_partitioned && options.epochs >= kLeastEpochsToCatchUp;
+  return std::max(solver->full_sweep_epochs(), may_skip_first ? 0U : 1U);
+}
+
 NodeOptions node_options(const TrainOptions& options, const ShardedOptions& sharding) {
   return {sharding.rank, sharding.ranks, options.epochs, options.traits().solves_rows};
 }

@@ -85,8 +85,14 @@ void ShardedWay::install_and_measure(const Piece& piece, const std::function<std
 }
 
 std::span<const float> ShardedWay::move_now(const RowRoute& route, const RowStore& source) {
+  return move_now(route.shape,
+                  [&](std::span<float> outgoing) { source.pack_listed(route.sent.rows(), outgoing.data()); });
+}
+
+std::span<const float> ShardedWay::move_now(const RoundShape& shape,
+                                            const std::function<void(std::span<float>)>& pack) {
   Transfer& buffer = transfers_.front();
-  source.pack_listed(route.sent.rows(), buffer.lay_out(route.shape, run_.is_in_place()).data());
+  pack(buffer.lay_out(shape, run_.is_in_place()));
   buffer.release();
   if (run_.sharding.ranks > 1) link_.exchange(buffer);
   run_.advance(1);

@@ -50,6 +50,8 @@ class ShardedWay : public TrainingStrategy {
 
   /// Declares that the workers are connected anew, and that some of them may be new.
   virtual void forget_peers() {}
+  /// Returns whether this worker has skipped some of its rows in every iteration so far.
+  [[nodiscard]] virtual bool has_untrained_rows() const { return false; }
   /// Hands over the mirrors that `copy_mirrors` would copy. The way cannot be used afterwards.
   [[nodiscard]] virtual MirrorCopy release_mirrors() { return {}; }
   /// Rows of this rank's making that are on the host when the step is done, and those that are with end_epoch().
@@ -73,6 +75,8 @@ class ShardedWay : public TrainingStrategy {
 
   /// Moves rows outside the rounds of a sweep, and returns them in packed form. All workers call this together.
   std::span<const float> move_now(const RowRoute& route, const RowStore& source);
+  [[nodiscard]] std::span<const float> move_now(const RoundShape& shape,
+                                                const std::function<void(std::span<float>)>& pack);
   /// Replaces an array in the backend's memory by its sum over the workers, in two exchanges outside the rounds of a
   /// sweep. Each worker adds up one part, so it sends about twice the array. All workers call this together.
   void sum_now(std::span<float> values);

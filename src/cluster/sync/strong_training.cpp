@@ -267,9 +267,7 @@ StrongTraining::Ending StrongTraining::run_epochs(const ConnectedRoster& formati
     DeadlineOptions& deadlines = run.node.deadlines.emplace(setup_.deadlines);
     std::ranges::transform(level_after(setup_.levels, formation.history).setting.levels, deadlines.most_misses.begin(),
                            &TableLevel::most_misses);
-    // An epoch with skipped rows can score worse than the one before, which early stopping would take for overfitting.
-    const TrainOptions& options = setup_.options;
-    deadlines.full_epochs = options.stop_after > 0 ? options.epochs : make_row_solver(options)->full_sweep_epochs();
+    deadlines.full_epochs = full_epochs(setup_.options, setup_.sharding);
     deadlines.waits_for_all = trainer_->sweeps_together();
     run.relaxed = setup_.relaxed;
     run.relaxed.number = roster.epoch;

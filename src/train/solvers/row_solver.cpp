@@ -55,7 +55,7 @@ std::unique_ptr<RowSolver> make_row_solver(const TrainOptions& options) {
 
 FixedSide whole_fixed_side(const Dataset& data, Side side, const Buffer& table, std::any* ahead) {
   const RowLengths moved = data.lengths(side == Side::kUsers ? Side::kItems : Side::kUsers);
-  return {&table, side, data.lengths(side), moved.rows, 0, ahead, {}, {}, moved};
+  return {&table, side, data.lengths(side), moved.rows, 0, ahead, {}, moved};
 }
 
 FactorTable FixedItems::rows(std::span<const RowIndex> items) const {

@@ -30,13 +30,6 @@ enum class SolveMode : std::uint8_t {
   kRefine,       ///< Adjusts trained rows after their interactions have changed.
 };
 
-/// A partial Gram matrix, in the layout of `PackedGram`. `sum` covers all rows except those in `missing_rows`. It is
-/// empty if no partial result is available.
-struct PartialGram {
-  std::vector<float> sum;
-  std::vector<RowRange> missing_rows;
-};
-
 /// The factor matrix that a sweep reads and holds fixed.
 struct FixedSide {
   const Buffer* table = nullptr;
@@ -48,7 +41,6 @@ struct FixedSide {
   /// An optional cache in which the solver may keep work that it has prepared for later epochs. A cache must always be
   /// used with the same `lengths`.
   std::any* epoch_cache = nullptr;
-  PartialGram partial_gram{};
   /// If this is not empty, `table` holds only a subset of the rows, in their original order, and this maps each row to
   /// its index in `table` or to `kNoRow`. The columns of `MovedSide::entries` are then indices into `table`, and
   /// `MovedSide::absent` accounts for the interactions with the missing rows.
@@ -99,9 +91,6 @@ class RowSweep {
  public:
   virtual ~RowSweep() = default;
   virtual void solve(const MovedSide& moved, std::span<const RowRange> ranges) = 0;
-  /// Adjusts the shared state when some fixed rows change. Call it with `sign` -1 before the change and +1 after it,
-  /// like `Backend::update_gram`. If it returns false, the caller must begin a new sweep.
-  [[nodiscard]] virtual bool update(RowRange fixed_rows, float sign) = 0;
 };
 
 /// The item factors and their Gram matrix, cached on a GPU for fold-in.

@@ -24,12 +24,12 @@ class JobLevelTest(ElasticJobsTest):
     def status(self, *reach):
         return json.loads(self.control("status", "--json", *reach).stdout)["replication"]
 
-    def set_level(self, job, *words):
-        """The setting in words and its first sweep, once that is done."""
+    def set_level(self, job, *words, epochs=1):
+        """The setting in words and its first sweep, once so many further epochs are done."""
         said = self.control("level", *words).stdout
         setting, sweep = re.fullmatch(r"level is (.+) from sweep (\d+): an operator .*\n", said).groups()
         job.await_line(re.escape(said), since=0)
-        while job.await_epoch() <= int(sweep):
+        while job.await_epoch() < int(sweep) + epochs:
             pass
         return setting, int(sweep)
 
@@ -40,10 +40,11 @@ class JobLevelTest(ElasticJobsTest):
         return report
 
     def turn_every_way(self, *settings):
-        job = self.start_training(3, *MANUAL, "emulation.slow_ranks=1", "emulation.slow_factor=2", *settings)
+        job = self.start_training(3, *MANUAL, "emulation.slow_ranks=1", "emulation.slow_factor=4", *settings)
         self.assertEqual(self.control("level", "strong").stdout, "level is already strong\n")
         levels = ["eventual", "bounded", "strong", "bounded", "eventual", "strong"]
-        told = [self.set_level(job, level) for level in levels]
+        # The first epoch at a level skips nothing, and a skipped step shows as lag only in the epoch after it.
+        told = [self.set_level(job, level, epochs=1 if level == "strong" else 3) for level in levels]
         report = self.stop_for_report(job)
         replication = report["replication"]
         changes = replication["changes"]

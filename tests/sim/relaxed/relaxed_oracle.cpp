@@ -17,7 +17,7 @@ RelaxedOracle::RelaxedOracle(const RelaxedPlot& plot) : plot_(plot), workers_(pl
 
 void RelaxedOracle::step_begins(const WorkerSweep& sweep, const RunStep& step) {
   const PieceSlot slot = sweep.slot_of(step);
-  if (step.order.value().skips) deadline_missed(sweep);
+  if (step.order.value().skips) deadline_missed(sweep, slot.kind == RoundKind::kRows);
   // An iteration is repeated if only some workers have trained it as the last.
   promise(!is_on_time() || !plot_.disturbances.empty() || sweep.epoch == plot_.node.first_epoch + sweep.iteration,
           "nothing was late, but the iterations differ from the epochs");
@@ -27,9 +27,11 @@ void RelaxedOracle::step_begins(const WorkerSweep& sweep, const RunStep& step) {
   if (!step.order.value().skips) workers_[sweep.rank].done[slot] = sweep.iteration + 1;
 }
 
-void RelaxedOracle::deadline_missed(const WorkerSweep& sweep) {
+void RelaxedOracle::deadline_missed(const WorkerSweep& sweep, bool skips_rows) {
   promise(plot_.theme != RelaxedPlot::Theme::kCalm, "a deadline is missed although all workers are equally fast");
-  promise(sweep.iteration > 0, "a deadline is missed in the first iteration");
+  const bool may_skip_first =
+      skips_rows && sweep.epoch == 1 && std::ranges::min(plot_.deadlines().most_misses) == kAnyMisses;
+  promise(sweep.iteration > 0 || may_skip_first, "a deadline is missed in the first iteration");
   promise(sweep.epoch > plot_.deadlines().full_epochs, "a deadline is missed in an epoch that must be complete");
   last_miss_ = std::max(last_miss_.value_or(0), sweep.iteration);
 }
@@ -51,7 +53,7 @@ void RelaxedOracle::check_order_of_blocks(const WorkerSweep& sweep, const RunSte
   const std::map<PieceSlot, std::uint32_t>& done = workers_[sweep.rank].done;
   for (const auto& [other, after] : done) {
     if (other.side == slot.side && other.kind == slot.kind)
-      promise(done.at(slot) <= after, "a block is passed over, although it is later");
+      promise(!done.contains(slot) || done.at(slot) <= after, "a block is passed over, although it is later");
   }
 }
 
@@ -90,7 +92,7 @@ void RelaxedOracle::round_ends(const WorkerSweep& sweep, std::uint32_t round, st
   // A worker may still wait for a tally when the others have gone on to an iteration with deadlines.
   const bool is_overtaken = furthest > sweep.number;
   if (is_overtaken && sweep.rounds[round].kind == RoundKind::kTally) return;
-  deadline_missed(sweep);
+  deadline_missed(sweep, false);
   if (is_overtaken) return;
   const auto finished = std::ranges::count_if(workers_, [&](const Worker& worker) { return worker.finished >= here; });
   promise(2 * finished >= std::ssize(workers_), "a round ends without a quorum");

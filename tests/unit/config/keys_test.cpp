@@ -118,7 +118,8 @@ TEST(ConfigToJson, HasEveryKeyWithDefaultsFilledIn) {
       R"("clip":"none","item_to_item":false},)"
       R"("output":{"model":"out","keep_seen":true,"report":null,"publish_if":null,"versions":null,"tag":null,)"
       R"("snapshots":null,"snapshot_every":"10m","snapshot_keep":3},)"
-      R"("emulation":{"pace":0.0,"slow_ranks":0,"slow_factor":1.0,"slow_share":1.0,"seed":1,"phases":null}})");
+      R"("emulation":{"pace":0.0,"slow_ranks":0,"slow_factor":1.0,"slow_share":1.0,"seed":1,"phases":null,)"
+      R"("pause_seconds":0.0,"pause_share":0.2}})");
 }
 
 TEST(SnapshotKeys, AnIntervalIsEpochsOrATimeAndComesBackAsItWasGiven) {

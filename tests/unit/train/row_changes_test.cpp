@@ -15,9 +15,13 @@ namespace {
 
 std::vector<float> after_transfer(const RowDeltaCodec& codec, std::size_t rows, std::vector<float> before,
                                   const std::vector<float>& after) {
-  std::vector<std::byte> changes(rows * codec.row_bytes());
-  codec.encode(before, after, changes);
-  codec.apply(changes, before);
+  std::vector<std::byte> change(codec.row_bytes());
+  const std::size_t floats = before.size() / rows;
+  for (std::size_t first = 0; first < before.size(); first += floats) {
+    const std::span<float> row = std::span(before).subspan(first, floats);
+    codec.encode(row, std::span(after).subspan(first, floats), change);
+    codec.apply(change, row);
+  }
   return before;
 }
 

@@ -347,6 +347,7 @@ function caseSection(one, index, looks, within, toDraw) {
         ["Measure", measure],
         ["Network", network + (ratio === null ? "" : `; compute-to-communication ratio ${ratioText(ratio)}`)],
         ["Stragglers", slow],
+        ["Pauses", one.pauses ? pausesText(object(one.pauses)) : ""],
         [
           "Pace",
           pace ? `each step lasts at least ${pace}${TIMES} its CPU time, as if each worker had its own machine` : ""

@@ -242,6 +242,9 @@ function stragglersText(stragglers, ranks) {
   return `${who} ${number(factor) ?? "?"}${TIMES} slower, ${when}`;
 }
 
+const pausesText = ({seconds, share}) =>
+    `${number(seconds) ?? "?"} s each, for ${percentText(number(share))} of every worker's time`;
+
 /// What holds at first and from each phase on: [{seconds, words, isCalm}]. `describe` gives the last two.
 function phasesOf(first, later, describe) {
   return [{...object(first), from_seconds: 0}, ...list(later).map(object)]

@@ -121,8 +121,10 @@ void size_rounds(const Config& config, const TrainOptions& options, const JobSha
   layout.rounds = choose_rounds(home / workers, traffic.home_mirrors, for_overlap, options, layout.is_on_gpus);
   layout.other_rounds = choose_rounds(other / workers, std::max(0.0, traffic.other_mirrors - traffic.wide_rows),
                                       for_overlap, options, layout.is_on_gpus);
+  // 8-bit changes are meant for thin links, on which even a few rows take long to send.
+  const std::uint32_t least = layout.sends_changes && !layout.is_on_gpus ? for_overlap : 1;
   for (std::uint32_t* rounds : {&layout.rounds, &layout.other_rounds})
-    *rounds = std::min(*rounds, most_rounds(layout.ranks));
+    *rounds = std::min(std::max(*rounds, least), most_rounds(layout.ranks));
 }
 
 }  // namespace

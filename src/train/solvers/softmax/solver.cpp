@@ -105,9 +105,6 @@ class SoftmaxSweep final : public RowSweep {
         drawn_(fixed.samples != nullptr ? nullptr : draw_negatives(backend, options, fixed, epoch)),
         negatives_(drawn_ ? drawn_.get() : fixed.samples) {}
 
-  /// A sweep keeps its sampled negatives even if their factors change, so there is nothing to adjust.
-  [[nodiscard]] bool update(RowRange /*fixed_rows*/, float /*sign*/) override { return true; }
-
   void solve(const MovedSide& moved, std::span<const RowRange> ranges) override {
     SoftmaxStep step{moved.ratings, fixed_, negatives_, moved.table, {}, terms_};
     if (Device* const device = device_of(backend_); device != nullptr && moved.effort == SolveMode::kEpoch)

@@ -37,22 +37,11 @@ class SquaredSweep final : public RowSweep {
       : backend_(backend), options_(std::move(options)), fixed_(fixed), variant_(variant) {
     if (!fixed.gram.empty()) {
       gram_ = backend.prepare_part(*fixed.table, options_.rank, fixed.gram);
-      return;
-    }
-    if (!fixed.partial_gram.sum.empty()) gram_ = backend.load_gram(options_.rank, fixed.partial_gram.sum);
-    const auto add = [&](RowRange rows) { return backend.update_gram(*gram_, *fixed.table, rows, 1.0F); };
-    if (gram_ != nullptr && std::ranges::all_of(fixed.partial_gram.missing_rows, add)) return;
-    if (options_.solver == SolverKind::kAls) {
+    } else if (options_.solver == SolverKind::kAls) {
       gram_ = backend.prepare_fixed(*fixed.table, options_.objective);
     } else if (options_.objective.needs_gram()) {
       gram_ = backend.gram(*fixed.table);
     }
-  }
-
-  [[nodiscard]] bool update(RowRange fixed_rows, float sign) override {
-    was_updated_ = true;
-    packed_gram_.clear();
-    return gram_ == nullptr || backend_.update_gram(*gram_, *fixed_.table, fixed_rows, sign);
   }
 
   void solve(const MovedSide& moved, std::span<const RowRange> ranges) override {
@@ -68,7 +57,7 @@ class SquaredSweep final : public RowSweep {
                    .cg_steps = options_.cg_steps,
                    .momentum = moved.momentum,
                    .cg_tolerance = options_.cg_tolerance,
-                   .is_of_half_sweep = moved.is_whole_sweep && !was_updated_,
+                   .is_of_half_sweep = moved.is_whole_sweep,
                    .prior = moved.prior,
                    .variant = is_training ? variant_ : CgVariant(),
                    .losses = moved.losses,
@@ -124,7 +113,6 @@ class SquaredSweep final : public RowSweep {
   ShortRows short_rows_ = device_ != nullptr ? sample_short_rows(fixed_.moved_lengths, options_.rank) : ShortRows();
   std::unique_ptr<Buffer> gram_;
   std::vector<float> packed_gram_;
-  bool was_updated_ = false;
 };
 
 }  // namespace

@@ -41,6 +41,27 @@ TEST_F(PaceTest, AStepLastsAMultipleOfItsCpuTime) {
   EXPECT_EQ(fast.error(), 0.0);
 }
 
+TEST_F(PaceTest, PausesHaveTheirLengthFillTheirShareAndDifferBetweenWorkers) {
+  emulation.pause_seconds = 2.0;
+  std::vector<std::vector<nanoseconds>> ends(2);
+  for (const Rank rank : {0U, 1U}) {
+    Pace paused = pace(rank);
+    now = {};
+    while (now < std::chrono::seconds(100)) {
+      const double lasted = std::chrono::duration<double>(step(paused, milliseconds(10), milliseconds(10))).count();
+      if (lasted < 0.026) continue;
+      EXPECT_NEAR(lasted, 2.025, 1e-6);
+      ends[rank].push_back(now);
+    }
+    EXPECT_EQ(ends[rank].size(), 10U);
+    EXPECT_EQ(paused.error(), 0.0);
+  }
+  EXPECT_NE(ends[0], ends[1]);
+  const double end = std::chrono::duration<double>(ends[0][0]).count();
+  EXPECT_NEAR(with_pauses(emulation, 0, end - 0.5, 0.1), 0.6, 0.03)
+      << "a step that begins in a pause waits for its end";
+}
+
 TEST_F(PaceTest, ASlowRanksStepsLastLongerInTheShareOfHalfSweepsThatIsDrawn) {
   Pace slow = pace(3);
   EXPECT_EQ(step(slow, milliseconds(10), milliseconds(10)), milliseconds(75));
