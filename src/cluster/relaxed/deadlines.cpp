@@ -129,7 +129,8 @@ void Deadlines::set_rounds(std::vector<SweepRound> rounds) {
   // The blocks that have waited longest go first.
   std::vector<std::pair<std::uint32_t, SweepRound>> rows;
   for (const SweepRound& round : rounds_) {
-    if (round.kind == RoundKind::kRows) rows.emplace_back(done_[slot_of(round)].iteration, round);
+    const auto last = done_.find(slot_of(round));
+    if (round.kind == RoundKind::kRows) rows.emplace_back(last != done_.end() ? last->second.iteration + 1 : 0, round);
   }
   if (!planted(NodeBug::kLateGoLast)) std::ranges::stable_sort(rows, {}, [](const auto& one) { return one.first; });
   auto next = rows.begin();

@@ -24,15 +24,14 @@ bool Deadlines::is_full_iteration() const noexcept {
 
 /// However slow a worker is, it solves each block once in two epochs, or once in each fifteenth of a longer job.
 bool Deadlines::must_do(const PieceSlot& slot) const {
-  // The copies of a new job are equal from the start, so its rows need no first version.
-  if (iteration() == 0 && slot.kind == RoundKind::kRows && job_.completed_epochs == 0 && options_.full_epochs == 0 &&
-      std::ranges::min(options_.most_misses) == kAnyMisses)
+  // The copies of a new job are equal from the start, so its users need no first version. Its items begin as zeros.
+  if (iteration() == 0 && slot.kind == RoundKind::kRows && slot.side == Side::kUsers && job_.completed_epochs == 0 &&
+      options_.full_epochs == 0 && std::ranges::min(options_.most_misses) == kAnyMisses)
     return epochs_.is_last();
-  const auto last = done_.find(slot);
-  if (last == done_.end()) return is_full_iteration();
+  const LastDone last = done_.contains(slot) ? done_.at(slot) : LastDone();
   const double most_epochs = std::max(2.0, job_.epochs / 15.0);
-  return is_full_iteration() || epochs_.progress() - last->second.progress >= most_epochs ||
-         (lag_of(slot, last->second.iteration) > most_misses(side()) && !planted(NodeBug::kSkipBeyondBound));
+  return is_full_iteration() || epochs_.progress() - last.progress >= most_epochs ||
+         (lag_of(slot, last.iteration) > most_misses(side()) && !planted(NodeBug::kSkipBeyondBound));
 }
 
 /// The rows of a sweep share one deadline. Each part of SGD has its own.

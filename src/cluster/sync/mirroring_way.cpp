@@ -513,7 +513,7 @@ MoveFacts MirroringWay::facts() const {
                          : sampled_.draw     ? "gradients"
                                              : "Gram partials");
   }
-  return {"alternating", words, sharding.rounds_of(sharding.home),
+  return {"alternating", words, dealt(sharding.home).rounds,
           load_of({&run_.plan.users, &run_.plan.items}, sharding.ranks),
           (dealt(Side::kUsers).sent_floats + dealt(Side::kItems).sent_floats) * sizeof(float)};
 }

@@ -50,8 +50,8 @@ std::uint32_t full_epochs(const TrainOptions& options, const ShardedOptions& sha
   if (options.stop_after > 0) return options.epochs;
   // Rows that keep a normally distributed start mislead their readers. Replicas may start with different values.
   const std::unique_ptr<RowSolver> solver = make_row_solver(options);
-  const bool may_skip_first =
-      solver->starts_positive() && sharding.is_partitioned && options.epochs >= kLeastEpochsToCatchUp;
+  const bool may_skip_first = solver->starts_positive() && !options.is_warm && sharding.is_partitioned &&
+                              options.epochs >= kLeastEpochsToCatchUp;
   return std::max(solver->full_sweep_epochs(), may_skip_first ? 0U : 1U);
 }
 

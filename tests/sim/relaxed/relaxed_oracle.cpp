@@ -17,7 +17,7 @@ RelaxedOracle::RelaxedOracle(const RelaxedPlot& plot) : plot_(plot), workers_(pl
 
 void RelaxedOracle::step_begins(const WorkerSweep& sweep, const RunStep& step) {
   const PieceSlot slot = sweep.slot_of(step);
-  if (step.order.value().skips) deadline_missed(sweep, slot.kind == RoundKind::kRows);
+  if (step.order.value().skips) deadline_missed(sweep, slot.kind == RoundKind::kRows && slot.side == Side::kUsers);
   // An iteration is repeated if only some workers have trained it as the last.
   promise(!is_on_time() || !plot_.disturbances.empty() || sweep.epoch == plot_.node.first_epoch + sweep.iteration,
           "nothing was late, but the iterations differ from the epochs");
@@ -27,10 +27,10 @@ void RelaxedOracle::step_begins(const WorkerSweep& sweep, const RunStep& step) {
   if (!step.order.value().skips) workers_[sweep.rank].done[slot] = sweep.iteration + 1;
 }
 
-void RelaxedOracle::deadline_missed(const WorkerSweep& sweep, bool skips_rows) {
+void RelaxedOracle::deadline_missed(const WorkerSweep& sweep, bool skips_users) {
   promise(plot_.theme != RelaxedPlot::Theme::kCalm, "a deadline is missed although all workers are equally fast");
   const bool may_skip_first =
-      skips_rows && sweep.epoch == 1 && std::ranges::min(plot_.deadlines().most_misses) == kAnyMisses;
+      skips_users && sweep.epoch == 1 && std::ranges::min(plot_.deadlines().most_misses) == kAnyMisses;
   promise(sweep.iteration > 0 || may_skip_first, "a deadline is missed in the first iteration");
   promise(sweep.epoch > plot_.deadlines().full_epochs, "a deadline is missed in an epoch that must be complete");
   last_miss_ = std::max(last_miss_.value_or(0), sweep.iteration);
@@ -51,9 +51,13 @@ void RelaxedOracle::check_order_of_blocks(const WorkerSweep& sweep, const RunSte
   if (!is_first || sweep.iteration == 0) return;
   const PieceSlot slot = sweep.slot_of(step);
   const std::map<PieceSlot, std::uint32_t>& done = workers_[sweep.rank].done;
-  for (const auto& [other, after] : done) {
-    if (other.side == slot.side && other.kind == slot.kind)
-      promise(!done.contains(slot) || done.at(slot) <= after, "a block is passed over, although it is later");
+  const auto done_before = [&](std::uint32_t block) {
+    const auto found = done.find({slot.side, slot.kind, block});
+    return found != done.end() ? found->second : 0;
+  };
+  for (const SweepRound& other : sweep.rounds) {
+    if (other.kind == slot.kind)
+      promise(done_before(slot.block) <= done_before(other.block), "a block is passed over, although it is later");
   }
 }
 

@@ -40,7 +40,7 @@ class RelaxedOracle {
     std::uint32_t decided = 0;
   };
 
-  void deadline_missed(const WorkerSweep& sweep, bool skips_rows);
+  void deadline_missed(const WorkerSweep& sweep, bool skips_users);
   void check_presence(const WorkerSweep& sweep, const RunStep& step);
   void check_order_of_blocks(const WorkerSweep& sweep, const RunStep& step) const;
   void check_lag_of_work(const WorkerSweep& sweep) const;
