@@ -39,8 +39,10 @@ struct BeginSweep {
 struct StepOrder {
   std::uint32_t block = 0;  ///< It replaces the round's, because late blocks go first.
   bool skips = false;
-  bool votes = false;          ///< Whether a tally votes for a barrier, at which the epoch is measured instead.
-  bool is_first = false;       ///< Whether this is the first iteration since the workers connected.
+  bool votes = false;     ///< Whether a tally votes for a barrier, at which the epoch is measured instead.
+  bool is_first = false;  ///< Whether this is the first iteration since the workers connected.
+  /// Whether the rows of the step have been skipped in every iteration before. For a tally, whether any still have.
+  bool is_untrained = false;
   std::uint64_t version = 0;   ///< It grows with the position of the round.
   std::vector<bool> absent{};  ///< By worker, whether the sweep goes on without it.
 };

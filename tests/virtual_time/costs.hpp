@@ -38,8 +38,9 @@ struct Price {
   double nanoseconds;
 };
 
-/// These are from `concerto-levels --profile` at 64 factors, on MovieLens 1M and CiteULike-a, and on generated data for
-/// softmax and SGD. Those of Gram matrices and of passes of sums are estimates. Only their ratios matter.
+/// These are rounded from `concerto-levels --profile` of a release build at 64 factors, on MovieLens 1M and
+/// CiteULike-a, and on generated data for softmax and SGD. Those of Gram matrices and of passes of sums are estimates.
+/// A move costs twice what the simulation measures, whose data is in memory. Only the ratios matter.
 inline constexpr std::array kPrices{
     Price{"solving, per pass and interaction (a row counts as 32)", 20.0},
     Price{"Gram matrix, per row", 165.0},

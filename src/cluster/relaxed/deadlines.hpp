@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -132,6 +133,7 @@ class Deadlines {
   double now_ = 0.0;
   PeerStatus announced_;
   std::map<PieceSlot, LastDone> done_;
+  std::set<PieceSlot> untrained_;  ///< The rows that this worker has skipped in every iteration so far.
   std::map<std::pair<Side, std::uint32_t>, Silences> silences_;
   double speed_ = 1.0;  ///< This worker's speed relative to a quorum, up to 1.
   DeadlineFigures figures_;

@@ -12,8 +12,8 @@ namespace {
 constexpr double kGrace = 0.1;
 /// Shorter delays mostly come from the operating system's scheduler.
 constexpr double kLeastGraceSeconds = 0.005;
-/// A worker that is at least so fast, relative to a quorum, computes all of its sums.
-constexpr double kSpeedForAllSums = 0.7;
+/// A worker that is at least so fast, relative to a quorum, computes all of its sums and gets the grace.
+constexpr double kNormalSpeed = 0.7;
 
 }  // namespace
 
@@ -24,10 +24,11 @@ bool Deadlines::is_full_iteration() const noexcept {
 
 /// However slow a worker is, it solves each block once in two epochs, or once in each fifteenth of a longer job.
 bool Deadlines::must_do(const PieceSlot& slot) const {
-  // The copies of a new job are equal from the start, so its users need no first version. Its items begin as zeros.
-  if (iteration() == 0 && slot.kind == RoundKind::kRows && slot.side == Side::kUsers && job_.completed_epochs == 0 &&
-      options_.full_epochs == 0 && std::ranges::min(options_.most_misses) == kAnyMisses)
+  // The copies of a new job are equal from the start, so its rows need no first version.
+  if (iteration() == 0 && slot.kind == RoundKind::kRows && job_.completed_epochs == 0 && options_.full_epochs == 0 &&
+      std::ranges::min(options_.most_misses) == kAnyMisses)
     return epochs_.is_last();
+  if (untrained_.contains(slot) && epochs_.is_called()) return true;
   const LastDone last = done_.contains(slot) ? done_.at(slot) : LastDone();
   const double most_epochs = std::max(2.0, job_.epochs / 15.0);
   return is_full_iteration() || epochs_.progress() - last.progress >= most_epochs ||
@@ -39,13 +40,14 @@ bool Deadlines::is_late(std::uint32_t round) const {
   if (rounds_[round].kind == RoundKind::kRows && rows_done_ == 0.0) return false;
   while (!is_waited_for(round)) ++round;
   const std::optional<double> finished = quorum_at_[round];
-  return finished && now_ - *finished > std::max(kLeastGraceSeconds, kGrace * (*finished - solving_since_));
+  const double grace = speed_ >= kNormalSpeed ? kGrace : 0.0;
+  return finished && now_ - *finished > std::max(kLeastGraceSeconds, grace * (*finished - solving_since_));
 }
 
 /// A pass of sums is one long step, so a slow worker must leave it out in advance. Of several passes, it always does
 /// the first, which decides where the rows converge to. The later ones only set the lengths of the steps.
 bool Deadlines::can_afford_sums(const SweepRound& round) {
-  if (speed_ >= kSpeedForAllSums) return true;
+  if (speed_ >= kNormalSpeed) return true;
   if (round.pass > 0) return false;
   if (std::ranges::contains(rounds_, RoundKind::kResults, &SweepRound::kind)) return true;
   double& credit = done_[slot_of(round)].credit;
@@ -69,7 +71,10 @@ std::optional<StepOrder> Deadlines::begin_step(std::uint32_t index) {
   is_holding_ = false;
   skips_step_ = skips;
   has_skipped_ = has_skipped_ || (skips && round.work > 0.0);
+  if (skips && iteration() == 0) untrained_.insert(slot);
+  const bool is_untrained = round.kind == RoundKind::kTally ? !untrained_.empty() : untrained_.contains(slot);
   if (!skips) {
+    untrained_.erase(slot);
     LastDone& last = done_[slot];
     last = {iteration(), epochs_.progress(), std::max(0.0, last.credit - 1.0)};
     if (round.kind == RoundKind::kPart || rows_done_ == 0.0) solving_since_ = now_;
@@ -78,8 +83,14 @@ std::optional<StepOrder> Deadlines::begin_step(std::uint32_t index) {
   }
   if (!skips || round.pass > 0) work_.back() += round.work;
   if (iteration() == 0) work_of_iteration_ += round.work;
-  votes_ = round.kind == RoundKind::kTally && epochs_.is_called() && (is_whole_ || planted(NodeBug::kVoteWithGaps));
-  StepOrder order{.block = round.block, .skips = skips, .votes = votes_, .is_first = iteration() == 0};
+  // Training may stop at a barrier. Only that of the first iteration is for moving blocks before they are trained.
+  votes_ = round.kind == RoundKind::kTally && epochs_.is_called() && (!is_untrained || iteration() == 0) &&
+           (is_whole_ || planted(NodeBug::kVoteWithGaps));
+  StepOrder order{.block = round.block,
+                  .skips = skips,
+                  .votes = votes_,
+                  .is_first = iteration() == 0,
+                  .is_untrained = is_untrained};
   order.version = version_of({sweep_, index});
   for (const Peer& peer : peers_) {
     // Changes would also pile up behind a link that has stalled in this direction only.

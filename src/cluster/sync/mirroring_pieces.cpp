@@ -1,8 +1,10 @@
 // The rounds of the mirroring way at the relaxed levels, where any piece can be late or missing.
 #include <algorithm>
+#include <cmath>
 #include <functional>
 
 #include "base/check.hpp"
+#include "base/random/rng.hpp"
 #include "cluster/sync/mirroring_way.hpp"
 
 namespace concerto {
@@ -34,18 +36,35 @@ RowEncoding MirroringWay::encoding_of(const StepId& step, const StepOrder& order
   return sharding.sends_changes || sharding.sends_halves ? RowEncoding::kInt16 : RowEncoding::kExact;
 }
 
+/// Items start at zero. If skipped ones stayed there, a group of users and items without other interactions would be
+/// zero for ever.
+void MirroringWay::draw_small_items(const RowList& rows) {
+  constexpr double kFractionOfUsual = 0.05;
+  const double largest = kFractionOfUsual / run_.options.init_stddev / std::sqrt(run_.options.rank);
+  RowStore& items = run_.items.store;
+  std::vector<float> values;
+  for (const RowIndex row : rows.host_rows()) {
+    Random random(run_.options.seed, row);
+    for (std::size_t k = 0; k < items.row_floats(); ++k)
+      values.push_back(static_cast<float>(largest * random.uniform()));
+  }
+  items.unpack_listed(scratch_.view_of_host(values).data(), rows.rows());
+}
+
 /// The first change of a row has no direction that is worth following, so it gets no momentum. A move of blocks after
 /// the first epoch mixes such rows with the others.
 std::vector<Piece> MirroringWay::make_rows(const StepId& step, const StepOrder& order) {
-  if (order.skips) {
-    if (order.is_first) untrained_.insert({side_, order.block});
-    return {};
-  }
+  const RowRoute& route = route_of(side_, order.block);
+  const auto publish = [&](const std::function<void()>& solve) {
+    return codec_.publish(run_.table(side_).store, route, encoding_of(step, order), order.absent, solve);
+  };
+  if (order.skips && order.is_first && side_ == Side::kItems)
+    return publish([&] { draw_small_items(route.distinct_sent(run_.backend).rows); });
+  if (order.skips) return {};
   const double momentum = run_.momentum;
   if (order.is_first && step.epoch == 2 && run_.sharding.is_leased) run_.momentum /= 2;
-  if (untrained_.erase({side_, order.block}) > 0) run_.momentum = 0.0;
-  std::vector<Piece> pieces = codec_.publish(run_.table(side_).store, route_of(side_, order.block),
-                                             encoding_of(step, order), order.absent, [&] { solve_rows(step); });
+  if (order.is_untrained) run_.momentum = 0.0;
+  std::vector<Piece> pieces = publish([&] { solve_rows(step); });
   run_.momentum = momentum;
   return pieces;
 }

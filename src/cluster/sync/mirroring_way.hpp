@@ -8,7 +8,6 @@
 #include <array>
 #include <memory>
 #include <optional>
-#include <set>
 #include <span>
 #include <utility>
 #include <vector>
@@ -30,11 +29,7 @@ class MirroringWay final : public ShardedWay {
   void visit_interactions(bool is_needed, const VisitRows& visit) override;
   [[nodiscard]] std::span<const float> item_gram() const override;
   void forget_mirrors() override { are_filled_ = false; }
-  void forget_peers() override {
-    is_connected_ = false;
-    untrained_.clear();
-  }
-  [[nodiscard]] bool has_untrained_rows() const override { return !untrained_.empty(); }
+  void forget_peers() override { is_connected_ = false; }
   void compare_mirrors(std::uint32_t epoch) override;
   [[nodiscard]] std::vector<Piece> make_pieces(const StepId& step, const StepOrder& order) override;
   void take_pieces(const StepId& step, std::span<const Piece> pieces) override;
@@ -106,6 +101,7 @@ class MirroringWay final : public ShardedWay {
   void weigh_rounds();
   [[nodiscard]] RowEncoding encoding_of(const StepId& step, const StepOrder& order) const;
   [[nodiscard]] std::vector<Piece> make_rows(const StepId& step, const StepOrder& order);
+  void draw_small_items(const RowList& rows);
   void take_rows(const Piece& piece);
   void take_totals();
   void take_pass(const SweepRound& round, std::span<const Piece> pieces);
@@ -124,7 +120,6 @@ class MirroringWay final : public ShardedWay {
   MeasuredPart mirrored_test_;
   MeasuredPart mirrored_validation_;
   RowCodec codec_{run_};
-  std::set<std::pair<Side, std::uint32_t>> untrained_;  ///< Rounds of rows, by side and block.
   bool is_connected_ = false;
   bool are_filled_ = false;  ///< Whether the mirrors and the wide rows equal their owners' rows between sweeps.
   bool has_everyone_all_items_ = false;

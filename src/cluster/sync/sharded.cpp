@@ -275,7 +275,7 @@ std::vector<Piece> ShardedTrainer::Impl::make_tally(std::uint32_t epoch, const S
   if (order.votes) return make_tallies(run_.sharding, {}, {}, {});
   const bool is_saved = run_.is_home_apart && run_.sharding.is_elastic;
   const BlockParcel replicas = is_saved ? save_epoch(epoch, {}).own : BlockParcel();
-  if (!way_->has_untrained_rows()) {  // Their loss takes a pass over all interactions, for which it is too slow.
+  if (!order.is_untrained) {  // Their loss takes a pass over all interactions, for which it is too slow.
     training_->measure_loss(epoch);
     tallied_sums_ = training_->sums();
   }
@@ -446,7 +446,8 @@ void ShardedTrainer::confirm_steps() noexcept {
 }
 void ShardedTrainer::measure(std::uint32_t epoch, bool stop, bool adjourn) {
   impl_->is_at_barrier_ = true;
-  impl_->timed([&] { impl_->training_->measure(epoch, stop, adjourn, !impl_->has_anyone_untrained_rows_); });
+  const bool is_trained = !impl_->has_anyone_untrained_rows_;  // Otherwise a stop waits for the next barrier.
+  impl_->timed([&] { impl_->training_->measure(epoch, stop && is_trained, adjourn, is_trained); });
 }
 bool ShardedTrainer::decide(std::uint32_t epoch) {
   if (impl_->run_.options.traits().solves_rows && !holdings().blocks().empty()) {

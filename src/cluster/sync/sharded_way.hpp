@@ -50,8 +50,6 @@ class ShardedWay : public TrainingStrategy {
 
   /// Declares that the workers are connected anew, and that some of them may be new.
   virtual void forget_peers() {}
-  /// Returns whether this worker has skipped some of its rows in every iteration so far.
-  [[nodiscard]] virtual bool has_untrained_rows() const { return false; }
   /// Hands over the mirrors that `copy_mirrors` would copy. The way cannot be used afterwards.
   [[nodiscard]] virtual MirrorCopy release_mirrors() { return {}; }
   /// Rows of this rank's making that are on the host when the step is done, and those that are with end_epoch().

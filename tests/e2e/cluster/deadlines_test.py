@@ -80,6 +80,13 @@ class DeadlinesTest(ElasticJobsTest):
         self.assertAlmostEqual(job["final"]["loss"] / alone["final"]["loss"], 1, places=3)
         self.assertGreater(min(self.item_lengths()), 0)
 
+    def test_separate_catalogs_that_miss_the_first_sweep_are_trained(self):
+        pairs = (f"{user} {user % 3000}\n" for user in range(36000))
+        (self.scratch / "groups.txt").write_text("".join(pairs) + "0 1\n")
+        settings = ("data.train=groups.txt", "data.test=", "model.rank=64", "model.regularization=0.01")
+        self.train(3, EVENTUAL, *settings, *SLOW, "emulation.slow_factor=10", "solver.epochs=8")
+        self.assertGreater(min(self.item_lengths()), 0.01 * max(self.item_lengths()))
+
     def test_a_solver_without_a_stopping_rule_runs_all_epochs(self):
         self.assertEqual(len(self.report_of(2, EVENTUAL, "solver.kind=subspace", "solver.tolerance=0.1")["epochs"]), 15)
 

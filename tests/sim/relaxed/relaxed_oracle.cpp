@@ -17,7 +17,8 @@ RelaxedOracle::RelaxedOracle(const RelaxedPlot& plot) : plot_(plot), workers_(pl
 
 void RelaxedOracle::step_begins(const WorkerSweep& sweep, const RunStep& step) {
   const PieceSlot slot = sweep.slot_of(step);
-  if (step.order.value().skips) deadline_missed(sweep, slot.kind == RoundKind::kRows && slot.side == Side::kUsers);
+  if (step.order.value().skips) deadline_missed(sweep, slot.kind == RoundKind::kRows);
+  if (step.order.value().skips && sweep.iteration == 0) workers_[sweep.rank].skipped_first.push_back(slot);
   // An iteration is repeated if only some workers have trained it as the last.
   promise(!is_on_time() || !plot_.disturbances.empty() || sweep.epoch == plot_.node.first_epoch + sweep.iteration,
           "nothing was late, but the iterations differ from the epochs");
@@ -27,10 +28,10 @@ void RelaxedOracle::step_begins(const WorkerSweep& sweep, const RunStep& step) {
   if (!step.order.value().skips) workers_[sweep.rank].done[slot] = sweep.iteration + 1;
 }
 
-void RelaxedOracle::deadline_missed(const WorkerSweep& sweep, bool skips_users) {
+void RelaxedOracle::deadline_missed(const WorkerSweep& sweep, bool skips_rows) {
   promise(plot_.theme != RelaxedPlot::Theme::kCalm, "a deadline is missed although all workers are equally fast");
   const bool may_skip_first =
-      skips_users && sweep.epoch == 1 && std::ranges::min(plot_.deadlines().most_misses) == kAnyMisses;
+      skips_rows && sweep.epoch == 1 && std::ranges::min(plot_.deadlines().most_misses) == kAnyMisses;
   promise(sweep.iteration > 0 || may_skip_first, "a deadline is missed in the first iteration");
   promise(sweep.epoch > plot_.deadlines().full_epochs, "a deadline is missed in an epoch that must be complete");
   last_miss_ = std::max(last_miss_.value_or(0), sweep.iteration);
@@ -109,6 +110,9 @@ void RelaxedOracle::barrier_reached(const WorkerSweep& sweep, const MeasureEpoch
           "the workers reach the barrier of an epoch after different sweeps");
   promise(std::ranges::all_of(workers_, [&](const Worker& worker) { return worker.decided < measure.epoch; }),
           "a worker has passed an epoch at whose barrier another waits");
+  const auto is_trained = [&](const PieceSlot& slot) { return workers_[sweep.rank].done.contains(slot); };
+  promise(sweep.iteration == 0 || std::ranges::all_of(workers_[sweep.rank].skipped_first, is_trained),
+          "training could stop at a barrier with rows that were never trained");
   if (!measure.is_last) return;
   last_epoch_ = measure.epoch;
   promise(sweep.is_last, "training ends after an iteration that a worker did not train as the last");

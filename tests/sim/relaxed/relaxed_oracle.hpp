@@ -34,13 +34,14 @@ class RelaxedOracle {
   enum class Presence : std::uint8_t { kPresent, kAbsent, kReturned };
   struct Worker {
     std::map<PieceSlot, std::uint32_t> done;  ///< By slot, the number of the iteration after the one that last did it.
-    std::vector<Presence> peers;              ///< What it must think of the others.
+    std::vector<PieceSlot> skipped_first;
+    std::vector<Presence> peers;                        ///< What it must think of the others.
     std::vector<std::optional<RoundPosition>> arrived;  ///< By sender, the round of the last piece.
     std::optional<RoundPosition> finished;
     std::uint32_t decided = 0;
   };
 
-  void deadline_missed(const WorkerSweep& sweep, bool skips_users);
+  void deadline_missed(const WorkerSweep& sweep, bool skips_rows);
   void check_presence(const WorkerSweep& sweep, const RunStep& step);
   void check_order_of_blocks(const WorkerSweep& sweep, const RunStep& step) const;
   void check_lag_of_work(const WorkerSweep& sweep) const;
