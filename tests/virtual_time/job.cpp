@@ -180,6 +180,7 @@ void Worker::start(double time) {
     DeadlineOptions& deadlines = options.deadlines.emplace();
     if (setup.method.level == "bounded") deadlines.most_misses.fill(TableLevel{Level::kBounded}.most_misses());
     deadlines.window_bytes = std::uint64_t{setup.config.replication.window_kib} << 10U;
+    deadlines.stops_by_loss = setup.options.tolerance > 0.0;
     deadlines.full_epochs = full_epochs(setup.options, job_.layout);
   }
   const bool is_first = !node_;

@@ -35,7 +35,7 @@ bool shows_bounded_work(const Piece& piece) {
 Deadlines::Deadlines(const DeadlineOptions& options, const Job& job)
     : options_(options),
       job_(job),
-      epochs_(job.completed_epochs, job.epochs),
+      epochs_(job.completed_epochs, job.epochs, options.stops_by_loss),
       peers_(job.ranks, Peer{PeerLink(options.window_bytes)}) {}
 
 // ---- Messages ----

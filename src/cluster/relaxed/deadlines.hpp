@@ -29,6 +29,9 @@ struct DeadlineOptions {
   std::uint32_t full_epochs = 0;
   /// Whether every sweep has a collective operation, so that no worker may be left behind.
   bool waits_for_all = false;
+  /// Whether training ends once an epoch gains too little. An epoch must then gain as much as under `strong`. Skipped
+  /// rows also hold back their readers, so an iteration counts as 1 minus the square root of the skipped fraction.
+  bool stops_by_loss = false;
 };
 
 /// What a worker has measured.

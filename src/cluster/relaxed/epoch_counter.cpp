@@ -38,7 +38,8 @@ bool EpochCounter::end_iteration(std::span<const std::optional<Tally>> tallies, 
   }
   const bool is_barrier = votes == tallies.size() || (planted(NodeBug::kMeetByMajority) && 2 * votes > tallies.size());
   const double next = std::floor(progress_) + 1.0;
-  const double worth = counts ? 1.0 - skipped / static_cast<double>(tallies.size()) : 0.0;
+  const double lacking = skipped / static_cast<double>(tallies.size());
+  const double worth = counts ? 1.0 - (stops_by_loss_ ? std::sqrt(lacking) : lacking) : 0.0;
   const bool is_end = closers == tallies.size() || (planted(NodeBug::kCloseWithoutAll) && closers > 0);
   if (is_barrier && is_end) {
     progress_ = next;

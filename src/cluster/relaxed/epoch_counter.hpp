@@ -19,8 +19,9 @@ namespace concerto {
 
 class EpochCounter {
  public:
-  /// `completed` epochs of at most `epochs` lie before the first iteration.
-  EpochCounter(std::uint32_t completed, std::uint32_t epochs) : epochs_(epochs), progress_(completed) {}
+  /// `completed` epochs of at most `epochs` lie before the first iteration. See `DeadlineOptions::stops_by_loss`.
+  EpochCounter(std::uint32_t completed, std::uint32_t epochs, bool stops_by_loss = false)
+      : epochs_(epochs), stops_by_loss_(stops_by_loss), progress_(completed) {}
 
   /// Asks that the present epoch end at a barrier.
   void call_barrier() noexcept { called_ = std::max(called_, barriers_ + 1); }
@@ -43,6 +44,7 @@ class EpochCounter {
 
  private:
   std::uint32_t epochs_;
+  bool stops_by_loss_;
   double progress_;
   double at_start_ = progress_;
   double heard_ = 0.0;

@@ -59,6 +59,7 @@ class RelaxedPlotDrawer {
     if (one_in(4)) deadlines.sentinel_seconds = between(0.2, 1.0);
     deadlines.full_epochs = one_in(8) ? 2 : 0;
     deadlines.waits_for_all = one_in(16);
+    deadlines.stops_by_loss = one_in(2);
     plot_.evaluates_every = one_in(4) ? 1 + below(5) : 0;
   }
 
