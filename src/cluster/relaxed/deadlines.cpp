@@ -85,7 +85,9 @@ void Deadlines::observe_peers() {
   for (Peer& peer : peers_) {
     const PeerStatus& status = peer.link.status();
     is_overtaken_ = is_overtaken_ || status.sweep > furthest;
-    const bool is_in_step = completed_ > 0 && !peer.is_absent && status.sweep <= sweep_;
+    // A worker that is overtaken ends the first round without the peer's piece, and so without the rows before it.
+    const bool is_in_step =
+        completed_ > 0 && !is_overtaken_ && peer.link.is_past({sweep_, 0}) && !peer.is_absent && status.sweep <= sweep_;
     if (is_in_step || planted(NodeBug::kTrustAnyConfirmation))
       peer.confirmed = planted(NodeBug::kConfirmFromReceipt) ? now_ : status.echo;
   }

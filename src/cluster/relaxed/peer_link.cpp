@@ -44,7 +44,6 @@ bool PeerLink::has_unsent(const PieceSlot& slot) const noexcept {
 
 std::vector<PeerMessage> PeerLink::release(PeerStatus status) {
   status.received = received_;
-  status.echo = status_.stamp;
   std::vector<PeerMessage> messages;
   for (; !outgoing_.empty() && (bytes_in_transit_ < window_bytes_ || planted(NodeBug::kIgnoreWindow));
        outgoing_.pop_front()) {
@@ -56,6 +55,8 @@ std::vector<PeerMessage> PeerLink::release(PeerStatus status) {
   const bool is_acknowledgement_due = unacknowledged_bytes_ >= std::min(kAcknowledgedBytes, window_bytes_ / 2);
   if (messages.empty() && (is_status_due_ || is_acknowledgement_due)) messages.push_back({status});
   if (messages.empty()) return messages;
+  // An echo confirms all rows that were made before its stamp, so it must not overtake any.
+  if (outgoing_.empty()) messages.back().status.echo = status_.stamp;
   is_status_due_ = false;
   unacknowledged_bytes_ = 0;
   last_released_ = status.stamp;
@@ -68,6 +69,7 @@ void PeerLink::receive(PeerMessage message, double now, std::vector<double>& del
     bytes_in_transit_ -= in_transit_.front().bytes;
     in_transit_.pop_front();
   }
+  message.status.echo = std::max(message.status.echo, status_.echo);
   status_ = message.status;
   if (!message.piece) return;
   ++received_;

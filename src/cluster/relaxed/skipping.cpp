@@ -24,9 +24,10 @@ bool Deadlines::is_full_iteration() const noexcept {
 
 /// However slow a worker is, it solves each block once in two epochs, or once in each fifteenth of a longer job.
 bool Deadlines::must_do(const PieceSlot& slot) const {
-  // The copies of a new job are equal from the start, so its rows need no first version.
+  // The copies of a new job are equal from the start, so its rows need no first version. The sentinel can hold up
+  // its first steps, which would make a worker seem slow.
   if (iteration() == 0 && slot.kind == RoundKind::kRows && job_.completed_epochs == 0 && options_.full_epochs == 0 &&
-      std::ranges::min(options_.most_misses) == kAnyMisses)
+      options_.sentinel_seconds == 0.0 && std::ranges::min(options_.most_misses) == kAnyMisses)
     return epochs_.is_last();
   if (untrained_.contains(slot) && epochs_.is_called()) return true;
   const LastDone last = done_.contains(slot) ? done_.at(slot) : LastDone();
