@@ -249,9 +249,6 @@ std::optional<std::pair<std::uint32_t, std::vector<Piece>>> Deadlines::complete_
     silences.at(iteration() % silences.size()) = std::exchange(longest_silence_, 0.0);
   }
   if (round == 0) count_lags();
-  for (const Peer& peer : peers_) {
-    if (peer.is_absent) figures_.longest_absence = std::max(figures_.longest_absence, now_ - peer.last_piece);
-  }
   observe_peers();
   return std::pair(round, take_pieces(round));
 }

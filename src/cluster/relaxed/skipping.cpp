@@ -76,6 +76,10 @@ std::optional<StepOrder> Deadlines::begin_step(std::uint32_t index) {
   const bool is_untrained = round.kind == RoundKind::kTally ? !untrained_.empty() : untrained_.contains(slot);
   if (!skips) {
     untrained_.erase(slot);
+    for (const Peer& peer : peers_) {
+      if (peer.is_absent && round.work > 0.0)
+        figures_.longest_absence = std::max(figures_.longest_absence, now_ - std::max(peer.last_piece, peer.confirmed));
+    }
     LastDone& last = done_[slot];
     last = {iteration(), epochs_.progress(), std::max(0.0, last.credit - 1.0)};
     if (round.kind == RoundKind::kPart || rows_done_ == 0.0) solving_since_ = now_;
