@@ -72,7 +72,7 @@ struct ShardedOptions {
   /// A worker holds only its own rows and mirrors, so the matrices of states and results are partial. SGD partitions
   /// only the home side.
   bool is_partitioned = false;
-  /// The owners of this side's rows hold all interactions of these rows, and measure the loss.
+  /// The owners of this side's rows hold all interactions of these rows.
   Side home = Side::kUsers;
   /// A row of the other side is wide if it has more interactions than this. It is then solved from partial sums.
   EntryIndex wide_above = kNoWideRows;

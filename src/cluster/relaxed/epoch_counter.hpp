@@ -1,7 +1,7 @@
 // Counts epochs at the relaxed levels, and decides when the workers meet at a barrier.
 //
-// An iteration is one sweep over each side. It counts as a whole epoch only if no worker has skipped anything. Workers
-// may see different tallies, so each adopts the highest count that it hears of.
+// An iteration is one sweep over each side. Except for the first, it counts as a whole epoch only if no worker has
+// skipped anything. Workers may see different tallies, so each adopts the highest count that it hears of.
 //
 // Whatever needs a collective operation, such as an evaluation, a checkpoint or the end of training, needs a barrier.
 // Any worker may call for one. A worker that knows of the call waits for all others, and votes for the barrier in its

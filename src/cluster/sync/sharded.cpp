@@ -63,6 +63,7 @@ class ShardedTrainer::Impl {
   MoveFacts last_moves_;        ///< for a share that has no way
   bool is_at_barrier_ = false;  ///< Whether all workers measure the epoch that is decided next.
   Exchange tallied_sums_;       ///< Empty unless this worker's last tally had its part of the loss.
+  ReceivedTallies tallies_;
   bool has_tallied_loss_ = false;
   bool is_first_iteration_ = false;
   bool has_anyone_untrained_rows_ = false;  ///< According to the tallies of the first iteration.
@@ -367,6 +368,7 @@ void ShardedTrainer::connect(WorkerLink link) {
   impl_->run_.has_link_failed = link.has_failed;
   impl_->link_ = std::move(link);
   impl_->has_anyone_untrained_rows_ = false;
+  impl_->tallies_ = {};
   impl_->way_->forget_peers();
 }
 bool ShardedTrainer::is_on_gpu() const noexcept {
@@ -411,9 +413,8 @@ double ShardedTrainer::take_pieces(const StepId& step, std::span<const Piece> pi
   impl_->run_.advance(1);
   impl_->timed([&] {
     impl_->way_->take_pieces(step, pieces);
-    impl_->has_tallied_loss_ =
-        take_tallies(impl_->run_, pieces, impl_->is_tally(step) ? impl_->tallied_sums_ : Exchange()) &&
-        !impl_->tallied_sums_.blocks.empty();
+    impl_->tallies_.take(impl_->run_, pieces);
+    impl_->has_tallied_loss_ = impl_->is_tally(step) && impl_->tallies_.complete(impl_->tallied_sums_);
   });
   impl_->has_anyone_untrained_rows_ =
       impl_->is_first_iteration_ && std::ranges::any_of(pieces, [](const Piece& one) { return one.tally.share < 1.0; });

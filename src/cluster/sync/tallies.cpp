@@ -39,14 +39,17 @@ std::vector<Piece> make_tallies(const ShardedOptions& sharding, const Exchange& 
   return pieces;
 }
 
-bool take_tallies(TrainingRun& run, std::span<const Piece> pieces, const Exchange& sums) {
-  Rank filled = 0;
+void ReceivedTallies::take(TrainingRun& run, std::span<const Piece> pieces) {
+  // With replicas, each worker adds the squared scores of the present factors, which older parts would not offset.
+  const bool do_parts_last = run.has_mirrors() || !run.objective.needs_gram();
+  if (!do_parts_last) parts_.clear();
+  parts_.resize(run.sharding.ranks);
   for (const Piece& piece : pieces) {
     if (piece.slot.kind != RoundKind::kTally) continue;
     RecordDecoder fields(*piece.payload);
     std::span<const std::byte> part;
     fields.read_trusted(part);
-    if (piece.is_current && !part.empty() && fill_blocks(sums, piece.sender, part)) ++filled;
+    if (do_parts_last || piece.is_current) parts_[piece.sender].assign_range(part);
     if (fields.is_at_end()) continue;
     const BlockParcel replicas =
         run.holdings->room_for(blocks_of_owner(run.plan, run.sharding.home, piece.sender, piece.epoch));
@@ -54,7 +57,13 @@ bool take_tallies(TrainingRun& run, std::span<const Piece> pieces, const Exchang
     std::ranges::copy(fields.rest(), replicas.bytes().begin());
     run.holdings->put(replicas);
   }
-  return filled == run.sharding.ranks;
+}
+
+bool ReceivedTallies::complete(const Exchange& sums) const {
+  for (Rank rank = 0; rank < parts_.size(); ++rank) {
+    if (parts_[rank].empty() || !fill_blocks(sums, rank, parts_[rank])) return false;
+  }
+  return true;
 }
 
 }  // namespace concerto

@@ -14,7 +14,17 @@ namespace concerto {
 /// `sums` is empty if this worker has measured nothing. `successors` are distances along the ring of workers.
 [[nodiscard]] std::vector<Piece> make_tallies(const ShardedOptions& sharding, const Exchange& sums,
                                               const BlockParcel& replicas, std::span<const Rank> successors);
-/// Stores the replicas of all tallies, however late. Returns whether the current ones have completed `sums`.
-bool take_tallies(TrainingRun& run, std::span<const Piece> pieces, const Exchange& sums);
+
+/// Keeps what the tallies of all workers have brought, however late.
+class ReceivedTallies {
+ public:
+  /// Stores the replicas in `run`.
+  void take(TrainingRun& run, std::span<const Piece> pieces);
+  /// Fills in the newest part of the loss that each worker has sent. Returns false if some worker has none.
+  [[nodiscard]] bool complete(const Exchange& sums) const;
+
+ private:
+  std::vector<std::vector<std::byte>> parts_;  ///< By worker. A part is empty if its last tally had no loss.
+};
 
 }  // namespace concerto
