@@ -48,6 +48,7 @@ constexpr std::array kNames{
     Name{NodeBug::kFollowAtOnce, "follow-at-once"},
     Name{NodeBug::kInstallWhileReading, "install-while-reading"},
     Name{NodeBug::kDropLatePieces, "drop-late-pieces"},
+    Name{NodeBug::kPostponePastBarrier, "postpone-past-barrier"},
     Name{NodeBug::kCountStandstill, "count-standstill"},
     Name{NodeBug::kCountAlone, "count-alone"},
     Name{NodeBug::kIgnoreClosing, "ignore-closing"},

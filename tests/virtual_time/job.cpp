@@ -177,11 +177,9 @@ void Worker::start(double time) {
   NodeOptions options = node_options(setup.options, sharding());
   options.first_epoch = first_epoch_ = trainer_.tie({});
   if (trainer_.is_relaxed()) {
-    DeadlineOptions& deadlines = options.deadlines.emplace();
+    DeadlineOptions& deadlines = options.deadlines.emplace(deadline_options({}, setup.options, job_.layout));
     if (setup.method.level == "bounded") deadlines.most_misses.fill(TableLevel{Level::kBounded}.most_misses());
     deadlines.window_bytes = std::uint64_t{setup.config.replication.window_kib} << 10U;
-    deadlines.stops_by_loss = setup.options.tolerance > 0.0;
-    deadlines.full_epochs = full_epochs(setup.options, job_.layout);
   }
   const bool is_first = !node_;
   node_.emplace(options, 1);

@@ -20,7 +20,8 @@ struct Scenario {
   double disturbed = 0.0;  ///< In this share of the periods, a worker runs at `speed`. At speed 0, it does not answer.
   double period = 1.0;
   double speed = 1.0;
-  double sending = 0.05;  ///< A link needs this long for one worker's rows of an epoch, in 32 bits.
+  std::uint64_t cycle = 0;  ///< If this is not 0, exactly one in so many periods is disturbed instead.
+  double sending = 0.05;    ///< A link needs this long for one worker's rows of an epoch, in 32 bits.
   double delay = 0.002;
 };
 

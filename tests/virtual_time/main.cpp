@@ -22,6 +22,7 @@ std::vector<Scenario> all_scenarios() {
           {.name = "slow", .slowness = 3.0},
           {.name = "jitter", .disturbed = 0.2, .speed = 0.2},
           {.name = "pauses", .disturbed = 0.07, .period = 2.0, .speed = 0.0},
+          {.name = "many-pauses", .period = 2.0, .speed = 0.0, .cycle = 5},
           {.name = "link", .sending = 1.0, .delay = 0.02},
           {.name = "thin", .sending = 4.0, .delay = 0.02},
           {.name = "far", .delay = 0.5}};

@@ -26,7 +26,8 @@ class Processor {
     for (auto period = static_cast<std::uint64_t>(time / scenario.period + offset_);; ++period) {
       Random random(setup_.options.seed, (period + 1) << 16U | rank_);
       const double usual = 0.95 + 0.1 * random.uniform();
-      const double speed = usual * (random.uniform() < scenario.disturbed ? scenario.speed : 1.0);
+      const bool is_disturbed = scenario.cycle > 0 ? is_chosen_in_cycle(period) : random.uniform() < scenario.disturbed;
+      const double speed = usual * (is_disturbed ? scenario.speed : 1.0);
       const double end = std::max(time, (static_cast<double>(period + 1) - offset_) * scenario.period);
       if (speed > 0.0 && work <= (end - time) * speed) return time + work / speed;
       work -= (end - std::exchange(time, end)) * speed;
@@ -34,6 +35,11 @@ class Processor {
   }
 
  private:
+  [[nodiscard]] bool is_chosen_in_cycle(std::uint64_t period) const {
+    const std::uint64_t cycle = setup_.scenario.cycle;
+    return Random(~setup_.options.seed, (period / cycle) << 16U | rank_).below(cycle) == period % cycle;
+  }
+
   const JobSetup& setup_;
   Rank rank_;
   double offset_;

@@ -48,6 +48,7 @@ enum class NodeBug : std::uint8_t {
   kFollowAtOnce,         ///< A worker abandons its sweep because another has finished it a moment earlier.
   kInstallWhileReading,  ///< Late rows are installed in the middle of a sweep that reads them.
   kDropLatePieces,       ///< Pieces that have missed their round are never installed.
+  kPostponePastBarrier,  ///< Rows that were put off are not installed before a barrier.
   // Bugs in their epochs and barriers.
   kCountStandstill,  ///< The epochs are used up while a worker stands still.
   kCountAlone,       ///< A worker ignores the progress in the others' tallies.

@@ -2,6 +2,7 @@
 #include "cluster/relaxed/deadlines.hpp"
 
 #include <algorithm>
+#include <functional>
 #include <ranges>
 
 #include "base/check.hpp"
@@ -54,7 +55,7 @@ void Deadlines::receive(Rank from, PeerMessage message) {
     piece.sender = from;
     if (shows_bounded_work(piece)) peer.iterations[piece.slot] = iteration_of(piece.at.sweep);
     if (waiting_since_ && !peer.is_absent && !peer.link.is_past({sweep_, completed_}))
-      longest_silence_ = std::max(longest_silence_, now_ - std::max(*waiting_since_, peer.last_piece));
+      peer.silence = std::max(peer.silence, now_ - std::max(*waiting_since_, peer.last_piece));
     peer.last_piece = now_;
     peer.has_returned = !planted(NodeBug::kNeverAwaitAgain);
   }
@@ -168,6 +169,18 @@ bool Deadlines::end_sweep() {
 
 // ---- Waiting for pieces ----
 
+void Deadlines::Silences::add(double seconds) {
+  constexpr std::size_t kIterations = 4;
+  if (last_.size() == kIterations) last_.erase(last_.begin());
+  last_.push_back(seconds);
+}
+
+double Deadlines::Silences::usual() const {
+  std::vector<double> sorted = last_;
+  std::ranges::sort(sorted, std::greater());
+  return sorted.empty() ? 0.0 : sorted[std::min<std::size_t>(1, sorted.size() - 1)];
+}
+
 std::uint32_t Deadlines::most_misses(Side side) const noexcept {
   if (!job_.has_two_sweeps) return std::ranges::min(options_.most_misses);
   return options_.most_misses.at(std::to_underlying(side));
@@ -211,7 +224,7 @@ bool Deadlines::has_quorum(std::uint32_t round) const {
   return 2 * static_cast<Rank>(done) >= job_.ranks + (planted(NodeBug::kNeedMajority) ? 1 : 0);
 }
 
-/// Rows are installed as they come, so only the last of their rounds waits.
+/// Rows are taken as they come, so only the last of their rounds waits.
 bool Deadlines::is_waited_for(std::uint32_t round) const noexcept {
   return rounds_[round].kind != RoundKind::kRows || round + 1 == rounds_.size() ||
          rounds_[round + 1].kind != RoundKind::kRows;
@@ -222,17 +235,19 @@ bool Deadlines::is_waited_for(std::uint32_t round) const noexcept {
 bool Deadlines::awaits_pieces(std::uint32_t round) {
   if (is_overtaken_ || !is_waited_for(round)) return false;
   if (!waiting_since_) waiting_since_ = now_;
-  const double patience = kPatience * std::ranges::max(silences_[{side(), round}]) +
-                          std::max(kLeastMarginSeconds, kMarginOfIteration * last_busy_seconds_);
+  const double margin = std::max(kLeastMarginSeconds, kMarginOfIteration * last_busy_seconds_);
   if (!has_quorum(round)) return true;
   bool awaits = false;
   for (Peer& peer : peers_) {
     if (peer.is_absent || peer.link.is_past({sweep_, round})) continue;
     const double silence = now_ - std::max(*waiting_since_, peer.last_piece);
+    Silences& silences = peer.silences[{side(), round}];
+    const double patience = kPatience * silences.usual() + margin;
     if (silence < patience * peer.patience || !may_leave_behind(peer)) {
       awaits = true;
       continue;
     }
+    silences.add(silence);
     peer.is_absent = true;
     peer.has_returned = is_whole_ = false;
     // The epochs stand still until its tally counts, so a worker that keeps coming back too late gets more time.
@@ -244,13 +259,14 @@ bool Deadlines::awaits_pieces(std::uint32_t round) {
 std::optional<std::pair<std::uint32_t, std::vector<Piece>>> Deadlines::complete_round() {
   if (completed_ == sent_ || awaits_pieces(completed_)) return std::nullopt;
   const std::uint32_t round = completed_++;
-  if (std::exchange(waiting_since_, std::nullopt)) {
-    Silences& silences = silences_[{side(), round}];
-    silences.at(iteration() % silences.size()) = std::exchange(longest_silence_, 0.0);
+  for (Peer& peer : peers_) {
+    const double silence = std::exchange(peer.silence, 0.0);
+    if (waiting_since_ && !peer.is_absent) peer.silences[{side(), round}].add(silence);
   }
+  waiting_since_.reset();
   if (round == 0) count_lags();
   observe_peers();
-  return std::pair(round, take_pieces(round));
+  return std::pair(round, postpone_rows(round, take_pieces(round)));
 }
 
 /// The rows that a sweep reads change only in its first round, where they arrive together with their Gram matrix.
@@ -277,6 +293,19 @@ std::vector<Piece> Deadlines::take_pieces(std::uint32_t round) {
       return true;
     });
   }
+  return taken;
+}
+
+/// A slow worker that installed rows as they came would send its totals later, and all others wait for these.
+std::vector<Piece> Deadlines::postpone_rows(std::uint32_t round, std::vector<Piece> taken) {
+  const auto is_due = [](const Piece& piece) { return piece.slot.kind != RoundKind::kRows; };
+  const auto rows = std::ranges::stable_partition(taken, is_due);
+  postponed_.append_range(rows | std::views::as_rvalue);
+  taken.erase(rows.begin(), rows.end());
+  const std::size_t bytes = std::ranges::fold_left(postponed_ | std::views::transform(&Piece::bytes), 0UZ, std::plus());
+  const bool may_meet = epochs_.is_called() && !planted(NodeBug::kPostponePastBarrier);
+  if (round == 0 || may_meet || bytes >= options_.postponed_bytes)
+    taken.append_range(std::exchange(postponed_, {}) | std::views::as_rvalue);
   return taken;
 }
 

@@ -32,6 +32,8 @@ struct DeadlineOptions {
   /// Whether training ends once an epoch gains too little. An epoch must then gain as much as under `strong`. Skipped
   /// rows also hold back their readers, so an iteration counts as 1 minus the square root of the skipped fraction.
   bool stops_by_loss = false;
+  /// Up to so many bytes of narrow rows are installed only when the sweep that reads them opens, or before a barrier.
+  std::uint64_t postponed_bytes = 0;
 };
 
 /// What a worker has measured.
@@ -84,6 +86,16 @@ class Deadlines {
   [[nodiscard]] DeadlineFigures take_figures() { return std::exchange(figures_, {}); }
 
  private:
+  /// How long one round has recently had to wait for a word from one worker.
+  class Silences {
+   public:
+    void add(double seconds);
+    /// Returns the second longest, because a single pause says nothing about the worker's speed.
+    [[nodiscard]] double usual() const;
+
+   private:
+    std::vector<double> last_;
+  };
   struct Peer {
     PeerLink link;
     std::map<PieceSlot, std::uint32_t> iterations{};  ///< By slot, the iteration of the newest piece that has arrived.
@@ -93,6 +105,8 @@ class Deadlines {
     double confirmed = 0.0;     ///< The last time at which the copies of its rows are known to have been current.
     double last_counted = 0.0;  ///< The progress of the job when its last tally counted.
     double patience = 1.0;      ///< How many times as long as usual a round waits for it.
+    double silence = 0.0;       ///< Its longest silence in the round that waits.
+    std::map<std::pair<Side, std::uint32_t>, Silences> silences{};  ///< By side and round.
   };
   /// When this worker last did the work of a slot.
   struct LastDone {
@@ -100,8 +114,6 @@ class Deadlines {
     double progress = 0.0;
     double credit = 0.0;  ///< For sums, the number of passes that a slow worker can afford.
   };
-  /// The longest silences of a round in the last iterations.
-  using Silences = std::array<double, 4>;
 
   [[nodiscard]] std::uint32_t iteration_of(std::uint32_t sweep) const noexcept {
     return job_.has_two_sweeps ? sweep / 2 : sweep;
@@ -127,6 +139,7 @@ class Deadlines {
 
   [[nodiscard]] bool awaits_pieces(std::uint32_t round);
   [[nodiscard]] std::vector<Piece> take_pieces(std::uint32_t round);
+  [[nodiscard]] std::vector<Piece> postpone_rows(std::uint32_t round, std::vector<Piece> taken);
   void count_lags();
 
   DeadlineOptions options_;
@@ -137,7 +150,7 @@ class Deadlines {
   PeerStatus announced_;
   std::map<PieceSlot, LastDone> done_;
   std::set<PieceSlot> untrained_;  ///< The rows that this worker has skipped in every iteration so far.
-  std::map<std::pair<Side, std::uint32_t>, Silences> silences_;
+  std::vector<Piece> postponed_;
   double speed_ = 1.0;  ///< This worker's speed relative to a quorum, up to 1.
   DeadlineFigures figures_;
   bool has_entered_ = false;
@@ -167,7 +180,6 @@ class Deadlines {
   double solving_since_ = 0.0;
   double rows_done_ = 0.0;
   std::optional<double> waiting_since_;
-  double longest_silence_ = 0.0;
 };
 
 }  // namespace concerto

@@ -56,8 +56,9 @@ inline constexpr std::uint32_t kPartsPerRank = 2;
 
 /// The node's part of the options of a run: ranks, epochs and the number of sweeps.
 [[nodiscard]] NodeOptions node_options(const TrainOptions& options, const ShardedOptions& sharding);
-/// Returns `DeadlineOptions::full_epochs`.
-[[nodiscard]] std::uint32_t full_epochs(const TrainOptions& options, const ShardedOptions& sharding);
+/// Returns `deadlines` with the fields that depend on the solver and the layout.
+[[nodiscard]] DeadlineOptions deadline_options(DeadlineOptions deadlines, const TrainOptions& options,
+                                               const ShardedOptions& sharding);
 
 /// Steps of a half-sweep: as many as fine exchanges like, but none that is short both in computing and in sending,
 /// beside which handing rows over would be felt (2 ranks over loopback, ML-1M, f = 64: 16 steps wait 12 % of the time,

@@ -8,6 +8,20 @@
 #include "train/solvers/row_solver.hpp"
 
 namespace concerto {
+namespace {
+
+std::uint32_t full_epochs(const TrainOptions& options, const ShardedOptions& sharding) {
+  constexpr std::uint32_t kLeastEpochsToCatchUp = 8;
+  // An epoch with skipped rows can score worse than the one before, which early stopping would take for overfitting.
+  if (options.stop_after > 0) return options.epochs;
+  // Rows that keep a normally distributed start mislead their readers. Replicas may start with different values.
+  const std::unique_ptr<RowSolver> solver = make_row_solver(options);
+  const bool may_skip_first = solver->starts_positive() && !options.is_warm && sharding.is_partitioned &&
+                              options.epochs >= kLeastEpochsToCatchUp;
+  return std::max(solver->full_sweep_epochs(), may_skip_first ? 0U : 1U);
+}
+
+}  // namespace
 
 ShardPlan shard_plan(const Dataset& data, const TrainOptions& options, const ShardedOptions& sharding) {
   std::vector<Lineup> lineups = sharding.lineups;
@@ -44,15 +58,16 @@ std::uint32_t best_rounds(const TrainOptions& options, RowIndex users, RowIndex 
   return static_cast<std::uint32_t>(std::clamp(steps, kFewest, kMost));
 }
 
-std::uint32_t full_epochs(const TrainOptions& options, const ShardedOptions& sharding) {
-  constexpr std::uint32_t kLeastEpochsToCatchUp = 8;
-  // An epoch with skipped rows can score worse than the one before, which early stopping would take for overfitting.
-  if (options.stop_after > 0) return options.epochs;
-  // Rows that keep a normally distributed start mislead their readers. Replicas may start with different values.
-  const std::unique_ptr<RowSolver> solver = make_row_solver(options);
-  const bool may_skip_first = solver->starts_positive() && !options.is_warm && sharding.is_partitioned &&
-                              options.epochs >= kLeastEpochsToCatchUp;
-  return std::max(solver->full_sweep_epochs(), may_skip_first ? 0U : 1U);
+DeadlineOptions deadline_options(DeadlineOptions deadlines, const TrainOptions& options,
+                                 const ShardedOptions& sharding) {
+  // More rows than this arrive in many small rounds, so few of them are left to install at the end of a sweep.
+  constexpr std::uint64_t kPostponedBytes = std::uint64_t{4} << 20U;
+  deadlines.full_epochs = full_epochs(options, sharding);
+  deadlines.stops_by_loss = options.tolerance > 0.0;
+  const bool loss_reads_foreign_users =
+      !sharding.is_partitioned || (sharding.home == Side::kItems && sharding.has_wide_rows());
+  deadlines.postponed_bytes = loss_reads_foreign_users ? 0 : kPostponedBytes;
+  return deadlines;
 }
 
 NodeOptions node_options(const TrainOptions& options, const ShardedOptions& sharding) {

@@ -264,11 +264,10 @@ StrongTraining::Ending StrongTraining::run_epochs(const ConnectedRoster& formati
   run.group = formation.group;
   run.progress = total_.progress;
   if (trainer_->is_relaxed()) {
-    DeadlineOptions& deadlines = run.node.deadlines.emplace(setup_.deadlines);
+    DeadlineOptions& deadlines =
+        run.node.deadlines.emplace(deadline_options(setup_.deadlines, setup_.options, setup_.sharding));
     std::ranges::transform(level_after(setup_.levels, formation.history).setting.levels, deadlines.most_misses.begin(),
                            &TableLevel::most_misses);
-    deadlines.full_epochs = full_epochs(setup_.options, setup_.sharding);
-    deadlines.stops_by_loss = setup_.options.tolerance > 0.0;
     deadlines.waits_for_all = trainer_->sweeps_together();
     run.relaxed = setup_.relaxed;
     run.relaxed.number = roster.epoch;
