@@ -179,11 +179,12 @@ void Training::conclude_tallied_epoch(std::uint32_t epoch, bool has_loss) {
   epoch_begin_ = Clock::now();
 }
 
-void Training::measure(std::uint32_t epoch, bool stop, bool adjourn, bool wants_loss) {
+void Training::measure(std::uint32_t epoch, bool stop, bool adjourn, bool is_trained) {
   end_steps();
   MeasurePlan plan = epoch_measure_plan(epoch);
-  plan.has_loss = plan.has_loss && wants_loss;
-  measure(epoch, std::move(plan), stop, taker_ != nullptr ? taker_->wish(epoch) : StateWish{}, adjourn);
+  plan.has_loss = plan.has_loss && is_trained;
+  const StateWish wish = taker_ != nullptr && is_trained ? taker_->wish(epoch) : StateWish{};
+  measure(epoch, std::move(plan), stop && is_trained, wish, adjourn);
 }
 
 void Training::measure(std::uint32_t epoch, MeasurePlan plan, bool stop, StateWish wish, bool adjourn) {

@@ -76,8 +76,8 @@ class Training {
   void confirm_steps() noexcept { is_epoch_complete_ = true; }
   /// Calls `end_steps` if necessary, and computes this worker's part of the epoch's loss and metrics. If any worker
   /// passes `stop`, all stop after this epoch. If any passes `adjourn`, all pause for a change of membership.
-  /// All workers must pass the same `wants_loss`.
-  void measure(std::uint32_t epoch, bool stop, bool adjourn = false, bool wants_loss = true);
+  /// All must pass the same `is_trained`. An epoch with untrained rows has no loss, no checkpoint and no stop.
+  void measure(std::uint32_t epoch, bool stop, bool adjourn = false, bool is_trained = true);
   [[nodiscard]] Exchange sums() { return measures_.exchange(); }
   /// Processes the exchanged sums. Returns false if a stop request, early stopping or convergence ends training, but
   /// not merely because `epoch` is the last. Throws Error if training has diverged or if replicas differ.

@@ -409,7 +409,10 @@ void Worker::perform(const InstallRows& e) {
     const bool is_last = node_->deadlines()->epochs().is_last();
     wants_to_adjourn_ = wants_to_move_blocks(is_last ? 0 : job_.setup.options.epochs - e.step.epoch, seconds);
   };
-  compute(work, [this, step = e.step] { node_->rows_installed(step); });
+  compute(work, [this, step = e.step] {
+    if (job_.judge) job_.judge->take(trainer_, step.side);  // Under strong, wide rows change only here.
+    node_->rows_installed(step);
+  });
 }
 
 void Worker::perform(const MeasureEpoch& e) {

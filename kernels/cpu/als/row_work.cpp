@@ -35,7 +35,8 @@ std::vector<RowRange> schedule_rows(const CompressedRows& ratings, RowRange rows
   constexpr double kRunsPerThread = 32.0;
   double total = work_of_rows(ratings, rows, work);
   for (const RowIndex row : rows_longer_than(ratings, rows, most)) total -= work_of_rows(ratings, {row, row + 1}, work);
-  const double target = total / (kRunsPerThread * static_cast<double>(threads));
+  // One thread has nothing to balance, and long runs let conjugate gradient find short rows of equal length.
+  const double target = threads == 1 ? total : total / (kRunsPerThread * static_cast<double>(threads));
   const auto most_in_run = static_cast<EntryIndex>(std::max(0.0, target - work.per_row) / work.per_entry);
   const std::vector<RowIndex> apart = rows_longer_than(ratings, rows, std::min(most, most_in_run));
 

@@ -11,9 +11,9 @@
 
 namespace concerto::cpu {
 
-/// Cuts `rows` into runs of consecutive rows of about equal predicted work, a few dozen for each thread. A row heavier
-/// than a run stands alone; such rows come first, the heaviest at the front, so that none is left for the end while
-/// other threads idle. Every row with at most `most` entries is in exactly one run, and the others are in none.
+/// Cuts `rows` into runs of consecutive rows of about equal predicted work, a few dozen for each of several threads. A
+/// row heavier than a run stands alone; such rows come first, the heaviest at the front, so that none is left for the
+/// end while other threads idle. Every row with at most `most` entries is in exactly one run, and the others in none.
 [[nodiscard]] std::vector<RowRange> schedule_rows(const CompressedRows& ratings, RowRange rows, const WorkModel& work,
                                                   unsigned threads,
                                                   EntryIndex most = std::numeric_limits<EntryIndex>::max());

@@ -85,7 +85,7 @@ bool PublishedFactors::decide_and_publish(ShardedTrainer& trainer, Rank place, s
 
 std::shared_ptr<const PublishedFactors::Epoch> PublishedFactors::copy_own_blocks(const ShardedTrainer& trainer,
                                                                                  Rank place, std::uint32_t epoch) try {
-  if (!server_.has_readers() || !has_memory_for_copy(trainer, place)) return nullptr;
+  if (!server_.has_readers() || trainer.has_untrained_rows() || !has_memory_for_copy(trainer, place)) return nullptr;
   stamp_.serial = stamp_.epoch = epoch;
   const auto made = std::make_shared<Epoch>(Epoch{stamp_});
   std::vector<BlockRows> layout;

@@ -8,6 +8,10 @@
 
 namespace concerto {
 
+/// Without the head start, one skipped block would put two iterations into an epoch, whose gain would delay the stop.
+EpochCounter::EpochCounter(std::uint32_t completed, std::uint32_t epochs, bool stops_by_loss)
+    : epochs_(epochs), stops_by_loss_(stops_by_loss), progress_(completed + (stops_by_loss ? 0.5 : 0.0)) {}
+
 void EpochCounter::close() noexcept {
   is_closing_ = true;
   call_barrier();

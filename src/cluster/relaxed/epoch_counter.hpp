@@ -20,8 +20,7 @@ namespace concerto {
 class EpochCounter {
  public:
   /// `completed` epochs of at most `epochs` lie before the first iteration. See `DeadlineOptions::stops_by_loss`.
-  EpochCounter(std::uint32_t completed, std::uint32_t epochs, bool stops_by_loss = false)
-      : epochs_(epochs), stops_by_loss_(stops_by_loss), progress_(completed) {}
+  EpochCounter(std::uint32_t completed, std::uint32_t epochs, bool stops_by_loss = false);
 
   /// Asks that the present epoch end at a barrier.
   void call_barrier() noexcept { called_ = std::max(called_, barriers_ + 1); }

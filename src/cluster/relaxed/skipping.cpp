@@ -30,6 +30,7 @@ bool Deadlines::must_do(const PieceSlot& slot) const {
       options_.sentinel_seconds == 0.0 && std::ranges::min(options_.most_misses) == kAnyMisses)
     return epochs_.is_last();
   if (untrained_.contains(slot) && epochs_.is_called()) return true;
+  if (slot.pass > 0 && most_misses(side()) == kAnyMisses) return is_full_iteration();  // No later sweep reads it.
   const LastDone last = done_.contains(slot) ? done_.at(slot) : LastDone();
   const double most_epochs = std::max(2.0, job_.epochs / 15.0);
   return is_full_iteration() || epochs_.progress() - last.progress >= most_epochs ||

@@ -65,8 +65,7 @@ class ShardedTrainer::Impl {
   Exchange tallied_sums_;       ///< Empty unless this worker's last tally had its part of the loss.
   ReceivedTallies tallies_;
   bool has_tallied_loss_ = false;
-  bool is_first_iteration_ = false;
-  bool has_anyone_untrained_rows_ = false;  ///< According to the tallies of the first iteration.
+  bool is_kept_epoch_trained_ = true;
 
  private:
   void take_entries(const ShardPlan& plan, Rank place);
@@ -273,14 +272,14 @@ std::vector<Piece> ShardedTrainer::Impl::make_tally(std::uint32_t epoch, const S
   training_->end_steps();
   tallied_sums_ = {};
   if (order.skips) return {};
-  if (order.votes) return make_tallies(run_.sharding, {}, {}, {});
+  if (order.votes) return make_tallies(run_.sharding, order.is_untrained, {}, {}, {});
   const bool is_saved = run_.is_home_apart && run_.sharding.is_elastic;
   const BlockParcel replicas = is_saved ? save_epoch(epoch, {}).own : BlockParcel();
   if (!order.is_untrained) {  // Their loss takes a pass over all interactions, for which it is too slow.
     training_->measure_loss(epoch);
     tallied_sums_ = training_->sums();
   }
-  return make_tallies(run_.sharding, tallied_sums_, replicas, successors);
+  return make_tallies(run_.sharding, order.is_untrained, tallied_sums_, replicas, successors);
 }
 
 void ShardedTrainer::Impl::prepare_result() {
@@ -367,7 +366,6 @@ void ShardedTrainer::connect(WorkerLink link) {
   CONCERTO_CHECK(!link.has_failed || is_on_gpu(), "only a GPU exchanges in place");
   impl_->run_.has_link_failed = link.has_failed;
   impl_->link_ = std::move(link);
-  impl_->has_anyone_untrained_rows_ = false;
   impl_->tallies_ = {};
   impl_->way_->forget_peers();
 }
@@ -403,7 +401,6 @@ void ShardedTrainer::install(const StepId& step) {
 std::vector<Piece> ShardedTrainer::make_pieces(const StepId& step, const StepOrder& order,
                                                std::span<const Rank> successors) {
   impl_->run_.advance(1);
-  impl_->is_first_iteration_ = order.is_first;
   return impl_->timed([&] {
     return impl_->is_tally(step) ? impl_->make_tally(step.epoch, order, successors)
                                  : impl_->way_->make_pieces(step, order);
@@ -414,10 +411,8 @@ double ShardedTrainer::take_pieces(const StepId& step, std::span<const Piece> pi
   impl_->timed([&] {
     impl_->way_->take_pieces(step, pieces);
     impl_->tallies_.take(impl_->run_, pieces);
-    impl_->has_tallied_loss_ = impl_->is_tally(step) && impl_->tallies_.complete(impl_->tallied_sums_);
+    impl_->has_tallied_loss_ = impl_->is_tally(step) && impl_->tallies_.complete(impl_->run_, impl_->tallied_sums_);
   });
-  impl_->has_anyone_untrained_rows_ =
-      impl_->is_first_iteration_ && std::ranges::any_of(pieces, [](const Piece& one) { return one.tally.share < 1.0; });
   return impl_->way_->take_drift();
 }
 bool ShardedTrainer::is_tally(const StepId& step) const {
@@ -431,6 +426,9 @@ bool ShardedTrainer::is_measured_together(std::uint32_t epoch) const {
 }
 bool ShardedTrainer::is_closing() const noexcept {
   return impl_->training_->is_closing();
+}
+bool ShardedTrainer::has_untrained_rows() const noexcept {
+  return impl_->tallies_.has_untrained_rows();
 }
 bool ShardedTrainer::sweeps_together() const {
   TrainingRun& run = impl_->run_;
@@ -447,10 +445,11 @@ void ShardedTrainer::confirm_steps() noexcept {
 }
 void ShardedTrainer::measure(std::uint32_t epoch, bool stop, bool adjourn) {
   impl_->is_at_barrier_ = true;
-  const bool is_trained = !impl_->has_anyone_untrained_rows_;  // Otherwise a stop waits for the next barrier.
-  impl_->timed([&] { impl_->training_->measure(epoch, stop && is_trained, adjourn, is_trained); });
+  const bool is_trained = !has_untrained_rows();
+  impl_->timed([&] { impl_->training_->measure(epoch, stop, adjourn, is_trained); });
 }
 bool ShardedTrainer::decide(std::uint32_t epoch) {
+  impl_->is_kept_epoch_trained_ = !has_untrained_rows();
   if (impl_->run_.options.traits().solves_rows && !holdings().blocks().empty()) {
     holdings().drop([](const EpochBlock&) { return true; });
     release_freed_memory();
@@ -551,7 +550,7 @@ void ShardedTrainer::take_share(const ShardedOptions& sharding) {
   impl_->take_share(sharding);
 }
 std::uint32_t ShardedTrainer::kept_epoch() const noexcept {
-  return impl_->training_->kept_epoch();
+  return impl_->is_kept_epoch_trained_ ? impl_->training_->kept_epoch() : 0;
 }
 Salvage ShardedTrainer::salvage() {
   if (impl_->run_.has_mirrors()) impl_->end_way();

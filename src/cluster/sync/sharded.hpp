@@ -150,6 +150,8 @@ class ShardedTrainer {
   /// See `Training`.
   [[nodiscard]] bool is_measured_together(std::uint32_t epoch) const;
   [[nodiscard]] bool is_closing() const noexcept;
+  /// Returns whether some worker has yet to train rows that it skipped in the first iteration.
+  [[nodiscard]] bool has_untrained_rows() const noexcept;
   void set_last_epoch(std::uint32_t epoch, bool is_last);
   /// With buffers in GPU memory, these two come before measure(), with a barrier of all workers between them.
   void end_steps();
@@ -221,7 +223,7 @@ class ShardedTrainer {
   void take_share(const ShardedOptions& sharding);
 
   // Where a run of several ranks cannot go on, at any point before finish().
-  /// The last epoch that was decided here, with early stopping the best; 0: none.
+  /// The last epoch that was decided here, with early stopping the best; 0: none, or it has untrained rows.
   [[nodiscard]] std::uint32_t kept_epoch() const noexcept;
   /// Makes the result of that epoch without the other ranks. Where users are apart, or a stop would have solved them
   /// once more, it costs a half-sweep over all users, whose entries are read a rank's share at a time. Error on

@@ -64,9 +64,8 @@ DeadlineOptions deadline_options(DeadlineOptions deadlines, const TrainOptions& 
   constexpr std::uint64_t kPostponedBytes = std::uint64_t{4} << 20U;
   deadlines.full_epochs = full_epochs(options, sharding);
   deadlines.stops_by_loss = options.tolerance > 0.0;
-  const bool loss_reads_foreign_users =
-      !sharding.is_partitioned || (sharding.home == Side::kItems && sharding.has_wide_rows());
-  deadlines.postponed_bytes = loss_reads_foreign_users ? 0 : kPostponedBytes;
+  // The loss and the mirrors that are kept for a recovery must not need the users of the last sweep.
+  deadlines.postponed_bytes = sharding.is_partitioned && sharding.home == Side::kUsers ? kPostponedBytes : 0;
   return deadlines;
 }
 

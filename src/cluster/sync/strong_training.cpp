@@ -268,6 +268,8 @@ StrongTraining::Ending StrongTraining::run_epochs(const ConnectedRoster& formati
         run.node.deadlines.emplace(deadline_options(setup_.deadlines, setup_.options, setup_.sharding));
     std::ranges::transform(level_after(setup_.levels, formation.history).setting.levels, deadlines.most_misses.begin(),
                            &TableLevel::most_misses);
+    if (hooks.snapshots != nullptr && hooks.snapshots->is_due(1))  // A checkpoint must have no untrained rows.
+      deadlines.full_epochs = std::max(deadlines.full_epochs, 1U);
     deadlines.waits_for_all = trainer_->sweeps_together();
     run.relaxed = setup_.relaxed;
     run.relaxed.number = roster.epoch;

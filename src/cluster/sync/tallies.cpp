@@ -22,14 +22,14 @@ bool fill_blocks(const Exchange& sums, Rank owner, std::span<const std::byte> pa
 
 }  // namespace
 
-std::vector<Piece> make_tallies(const ShardedOptions& sharding, const Exchange& sums, const BlockParcel& replicas,
-                                std::span<const Rank> successors) {
+std::vector<Piece> make_tallies(const ShardedOptions& sharding, bool has_untrained_rows, const Exchange& sums,
+                                const BlockParcel& replicas, std::span<const Rank> successors) {
   std::vector<std::byte> own;
   for (const GatherBlock& block : sums.blocks) {
     if (block.owner == sharding.rank) own.append_range(sums.buffer.subspan(block.offset, block.bytes));
   }
   RecordEncoder fields;
-  fields(own);
+  fields(has_untrained_rows, own);
   std::vector pieces(sharding.ranks,
                      Piece{std::make_shared<const std::vector<std::byte>>(RecordEncoder(fields).bytes())});
   if (replicas.values == nullptr || successors.empty()) return pieces;
@@ -40,16 +40,16 @@ std::vector<Piece> make_tallies(const ShardedOptions& sharding, const Exchange& 
 }
 
 void ReceivedTallies::take(TrainingRun& run, std::span<const Piece> pieces) {
-  // With replicas, each worker adds the squared scores of the present factors, which older parts would not offset.
-  const bool do_parts_last = run.has_mirrors() || !run.objective.needs_gram();
-  if (!do_parts_last) parts_.clear();
-  parts_.resize(run.sharding.ranks);
+  last_.resize(run.sharding.ranks);
+  for (Received& one : last_) one.is_current = false;
   for (const Piece& piece : pieces) {
     if (piece.slot.kind != RoundKind::kTally) continue;
     RecordDecoder fields(*piece.payload);
+    Received& received = last_[piece.sender];
     std::span<const std::byte> part;
-    fields.read_trusted(part);
-    if (do_parts_last || piece.is_current) parts_[piece.sender].assign_range(part);
+    fields.read_trusted(received.has_untrained_rows, part);
+    received.part.assign_range(part);
+    received.is_current = piece.is_current;
     if (fields.is_at_end()) continue;
     const BlockParcel replicas =
         run.holdings->room_for(blocks_of_owner(run.plan, run.sharding.home, piece.sender, piece.epoch));
@@ -59,11 +59,20 @@ void ReceivedTallies::take(TrainingRun& run, std::span<const Piece> pieces) {
   }
 }
 
-bool ReceivedTallies::complete(const Exchange& sums) const {
-  for (Rank rank = 0; rank < parts_.size(); ++rank) {
-    if (parts_[rank].empty() || !fill_blocks(sums, rank, parts_[rank])) return false;
+bool ReceivedTallies::complete(const TrainingRun& run, const Exchange& sums) const {
+  // With replicas, each worker adds the squared scores of the present factors, which older parts would not offset.
+  const bool do_parts_last = run.has_mirrors() || !run.objective.needs_gram();
+  for (Rank rank = 0; rank < last_.size(); ++rank) {
+    const Received& received = last_[rank];
+    const bool may_be_old = do_parts_last && rank != run.sharding.rank;
+    if (!received.is_current && !may_be_old) return false;
+    if (received.part.empty() || !fill_blocks(sums, rank, received.part)) return false;
   }
   return true;
+}
+
+bool ReceivedTallies::has_untrained_rows() const noexcept {
+  return std::ranges::contains(last_, true, &Received::has_untrained_rows);
 }
 
 }  // namespace concerto

@@ -12,19 +12,28 @@
 namespace concerto {
 
 /// `sums` is empty if this worker has measured nothing. `successors` are distances along the ring of workers.
-[[nodiscard]] std::vector<Piece> make_tallies(const ShardedOptions& sharding, const Exchange& sums,
-                                              const BlockParcel& replicas, std::span<const Rank> successors);
+[[nodiscard]] std::vector<Piece> make_tallies(const ShardedOptions& sharding, bool has_untrained_rows,
+                                              const Exchange& sums, const BlockParcel& replicas,
+                                              std::span<const Rank> successors);
 
 /// Keeps what the tallies of all workers have brought, however late.
 class ReceivedTallies {
  public:
   /// Stores the replicas in `run`.
   void take(TrainingRun& run, std::span<const Piece> pieces);
-  /// Fills in the newest part of the loss that each worker has sent. Returns false if some worker has none.
-  [[nodiscard]] bool complete(const Exchange& sums) const;
+  /// Fills in the newest part of the loss that each worker has sent. Returns false if some worker has none, or if this
+  /// worker was left behind. Most parts would then be old, and the loss would seem to have converged.
+  [[nodiscard]] bool complete(const TrainingRun& run, const Exchange& sums) const;
+  /// Returns whether some worker has rows that it has skipped in every iteration.
+  [[nodiscard]] bool has_untrained_rows() const noexcept;
 
  private:
-  std::vector<std::vector<std::byte>> parts_;  ///< By worker. A part is empty if its last tally had no loss.
+  struct Received {
+    std::vector<std::byte> part;  ///< It is empty if the tally had no loss.
+    bool is_current = false;
+    bool has_untrained_rows = false;
+  };
+  std::vector<Received> last_;  ///< By worker.
 };
 
 }  // namespace concerto
