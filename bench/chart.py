@@ -3,7 +3,7 @@
 
     bench/chart.py EQUAL_QUALITY.json > docs/speed.svg
     bench/chart.py SOFTMAX.json > docs/images/gowalla.svg
-    bench/chart.py VIRTUAL_LEVELS.json > docs/images/levels.svg
+    bench/chart.py VIRTUAL_LEVELS.json > levels.svg
 """
 import argparse
 import html

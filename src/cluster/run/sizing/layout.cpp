@@ -101,6 +101,16 @@ std::uint32_t choose_rounds(double own_rows, double mirrors, std::uint32_t for_o
       std::clamp<double>(buffers, std::min<double>(for_overlap, 1.0 + 8.0 * buffers), kMostRounds));
 }
 
+/// A slow worker skips whole rounds, so a relaxed sweep has many. A step of softmax prepares the negatives of each of
+/// its anchors, which only many rows repay.
+std::uint32_t choose_relaxed_rounds(double own_rows, const TrainOptions& options, bool is_on_gpus) {
+  constexpr double kRowsOfSampledRound = 512;
+  constexpr double kFewest = 3;
+  const double most = is_on_gpus ? 4 : 16;
+  const bool samples = make_row_solver(options)->most_sampled_rows(1) > 0;
+  return static_cast<std::uint32_t>(samples ? std::clamp(own_rows / kRowsOfSampledRound, kFewest, most) : most);
+}
+
 void size_rounds(const Config& config, const TrainOptions& options, const JobShape& shape, Thrift thrift,
                  ShardedOptions& layout) {
   constexpr double kItemBatchBytes = 16 << 20U;
@@ -117,7 +127,8 @@ void size_rounds(const Config& config, const TrainOptions& options, const JobSha
   const Traffic traffic = predict_traffic(shape, options, layout, layout.ranks);
   layout.wide_tiles = choose_tiles(traffic, options, layout, thrift);
   if (config.replication.rounds > 0) return;
-  layout.relaxed_rounds = std::min(layout.is_on_gpus ? 4U : 16U, most_rounds(layout.ranks));
+  layout.relaxed_rounds =
+      std::min(choose_relaxed_rounds(home / workers, options, layout.is_on_gpus), most_rounds(layout.ranks));
   layout.rounds = choose_rounds(home / workers, traffic.home_mirrors, for_overlap, options, layout.is_on_gpus);
   layout.other_rounds = choose_rounds(other / workers, std::max(0.0, traffic.other_mirrors - traffic.wide_rows),
                                       for_overlap, options, layout.is_on_gpus);
