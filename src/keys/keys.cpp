@@ -494,7 +494,8 @@ std::vector<Key> replication_keys(ReplicationConfig& replication) {
        "The precision in which workers send rows of factors. \"int16\" halves the size of a row at the relaxed levels, "
        "with an error of at most 2^-15 of its largest value, and sends exact rows at level \"strong\". \"int8\" sends "
        "the change of each value in 8 bits at every level, which takes about a quarter of the bytes of \"fp32\". It "
-       "cannot be combined with compute.deterministic. SGD and partial sums always use \"fp32\"."},
+       "cannot be combined with compute.deterministic. With SGD, it acts like \"int16\". Partial sums are always "
+       "exact."},
       {"replication.sample_seconds", RealKey{replication.sample_seconds, kNotNegative},
        "For the relaxed levels: the seconds that each value of consistency_index in the report covers. A long job uses "
        "a multiple, so that there are at most 256 values. 0 turns the index off."},

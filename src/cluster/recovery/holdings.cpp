@@ -5,6 +5,7 @@
 #include <ranges>
 #include <utility>
 
+#include "base/check.hpp"
 #include "base/system/pages.hpp"
 #include "train/row_store.hpp"
 
@@ -34,6 +35,12 @@ std::size_t Holdings::floats_of(const EpochBlock& block) const {
   return rows_of(block).size() * (rank_ + (has_biases_ ? 1 : 0) + (has_rates_ ? 1 : 0));
 }
 
+std::size_t Holdings::floats_of(std::span<const EpochBlock> blocks) const {
+  std::size_t floats = 0;
+  for (const EpochBlock& block : blocks) floats += floats_of(block);
+  return floats;
+}
+
 std::vector<EpochBlock> Holdings::blocks() const {
   std::vector<EpochBlock> all;
   all.reserve(held_.size());
@@ -41,10 +48,9 @@ std::vector<EpochBlock> Holdings::blocks() const {
   return all;
 }
 
-BlockParcel Holdings::save(std::vector<EpochBlock> blocks, const FactorTable& table, std::span<const float> rates) {
-  BlockParcel parcel = room_for(std::move(blocks));
-  float* to = parcel.values->data();
-  for (const EpochBlock& block : parcel.blocks) {
+void Holdings::copy_blocks(std::span<const EpochBlock> blocks, const FactorTable& table, std::span<const float> rates,
+                           float* to) const {
+  for (const EpochBlock& block : blocks) {
     const RowRange rows = rows_of(block);
     for (RowIndex r = rows.begin; r < rows.end; ++r) {
       to = std::copy_n(table.row(r).data(), rank_, to);
@@ -52,13 +58,27 @@ BlockParcel Holdings::save(std::vector<EpochBlock> blocks, const FactorTable& ta
       if (has_rates_) *to++ = rates.empty() ? 1.0F : rates[r];
     }
   }
+}
+
+BlockParcel Holdings::save(std::vector<EpochBlock> blocks, const FactorTable& table, std::span<const float> rates) {
+  BlockParcel parcel = room_for(std::move(blocks));
+  copy_blocks(parcel.blocks, table, rates, parcel.values->data());
   put(parcel);
   return parcel;
 }
 
+Payload Holdings::save_behind(std::vector<std::byte> message, std::span<const EpochBlock> blocks,
+                              const FactorTable& table, std::span<const float> rates) {
+  const std::size_t first = (message.size() + sizeof(float) - 1) / sizeof(float);
+  message.resize((first + floats_of(blocks)) * sizeof(float));
+  copy_blocks(blocks, table, rates, reinterpret_cast<float*>(message.data()) + first);
+  Payload payload = std::make_shared<const std::vector<std::byte>>(std::move(message));
+  adopt(blocks, payload);
+  return payload;
+}
+
 void Holdings::load(const EpochBlock& block, FactorTable& table, std::span<float> rates) const {
-  const Slice& slice = held_.at(block);
-  const float* from = slice.values->data() + slice.offset;
+  const float* from = held_.at(block).first;
   const RowRange rows = rows_of(block);
   table.hold(rows);
   for (RowIndex r = rows.begin; r < rows.end; ++r) {
@@ -72,10 +92,9 @@ void Holdings::load(const EpochBlock& block, FactorTable& table, std::span<float
 }
 
 FactorTable Holdings::copy_of(const EpochBlock& block) const {
-  const Slice& slice = held_.at(block);
   FactorTable table({rows_of(block).size(), static_cast<std::uint32_t>(rank_), has_biases_});
   std::vector<float> rates(has_rates_ ? table.rows() : 0);
-  unpack_rows(slice.values->data() + slice.offset, {0, table.rows()}, table, rates);
+  unpack_rows(held_.at(block).first, {0, table.rows()}, table, rates);
   return table;
 }
 
@@ -92,16 +111,12 @@ void Holdings::relabel_newest(std::uint32_t epoch) {
 BlockParcel Holdings::pack(std::vector<EpochBlock> blocks) {
   BlockParcel parcel = room_for(std::move(blocks));
   float* to = parcel.values->data();
-  for (const EpochBlock& block : parcel.blocks) {
-    const Slice& slice = held_.at(block);
-    to = std::copy_n(slice.values->data() + slice.offset, floats_of(block), to);
-  }
+  for (const EpochBlock& block : parcel.blocks) to = std::copy_n(held_.at(block).first, floats_of(block), to);
   return parcel;
 }
 
 BlockParcel Holdings::room_for(std::vector<EpochBlock> blocks) {
-  std::size_t floats = 0;
-  for (const EpochBlock& block : blocks) floats += floats_of(block);
+  const std::size_t floats = floats_of(blocks);
   for (auto& values : unused_) {
     if (values != nullptr && values->size() == floats) return {std::move(blocks), std::exchange(values, nullptr)};
   }
@@ -112,12 +127,21 @@ BlockParcel Holdings::room_for(std::vector<EpochBlock> blocks) {
   return {std::move(blocks), std::make_shared<std::vector<float>>(floats)};
 }
 
-void Holdings::put(const BlockParcel& parcel) {
-  std::size_t offset = 0;
-  for (const EpochBlock& block : parcel.blocks) {
-    held_[block] = {parcel.values, offset};
-    offset += floats_of(block);
+void Holdings::hold(std::span<const EpochBlock> blocks, Slice slice) {
+  for (const EpochBlock& block : blocks) {
+    held_[block] = slice;
+    slice.first += floats_of(block);
   }
+}
+
+void Holdings::put(const BlockParcel& parcel) {
+  hold(parcel.blocks, {.first = parcel.values->data(), .values = parcel.values});
+}
+
+void Holdings::adopt(std::span<const EpochBlock> blocks, const Payload& message) {
+  const std::size_t bytes = floats_of(blocks) * sizeof(float);
+  CONCERTO_CHECK(message->size() >= bytes && message->size() % sizeof(float) == 0, "replicas have the wrong size");
+  hold(blocks, {.first = reinterpret_cast<const float*>(std::span(*message).last(bytes).data()), .message = message});
 }
 
 void Holdings::drop(const std::function<bool(const EpochBlock&)>& is_dropped) {

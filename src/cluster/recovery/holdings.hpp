@@ -14,6 +14,7 @@
 #include "concerto/model/factors.hpp"
 
 #include "cluster/recovery/recovery.hpp"
+#include "cluster/relaxed/piece.hpp"
 #include "train/shards.hpp"
 #include "train/trainer.hpp"
 
@@ -61,6 +62,11 @@ class Holdings {
   /// Returns a buffer in which to receive `blocks`. Call `put` to store it once all data has arrived.
   [[nodiscard]] BlockParcel room_for(std::vector<EpochBlock> blocks);
   void put(const BlockParcel& parcel);
+  /// Stores `blocks` without copying them. They must be at the end of `message`, which consists of whole floats.
+  void adopt(std::span<const EpochBlock> blocks, const Payload& message);
+  /// Appends the rows that `blocks` have in `table` to `message`, and adopts the result, which it returns.
+  Payload save_behind(std::vector<std::byte> message, std::span<const EpochBlock> blocks, const FactorTable& table,
+                      std::span<const float> rates);
 
   /// Removes the blocks for which `is_dropped` returns true. The memory of a parcel is freed once none of its blocks is
   /// stored and no `BlockParcel` refers to it.
@@ -72,11 +78,18 @@ class Holdings {
 
  private:
   struct Slice {
-    std::shared_ptr<std::vector<float>> values;
-    std::size_t offset = 0;
+    const float* first = nullptr;
+    /// One of these two owns the values.
+    std::shared_ptr<std::vector<float>> values{};
+    Payload message{};
   };
   [[nodiscard]] RowRange rows_of(const EpochBlock& block) const;
   [[nodiscard]] std::size_t floats_of(const EpochBlock& block) const;
+  [[nodiscard]] std::size_t floats_of(std::span<const EpochBlock> blocks) const;
+  void copy_blocks(std::span<const EpochBlock> blocks, const FactorTable& table, std::span<const float> rates,
+                   float* to) const;
+  /// Stores `blocks`, which lie one after another from `slice` on.
+  void hold(std::span<const EpochBlock> blocks, Slice slice);
 
   std::vector<RowRange> user_blocks_;
   std::vector<RowRange> item_blocks_;

@@ -72,7 +72,7 @@ class RotatingWay final : public ShardedWay {
       train_part(step);
       versions_[order.block] = order.version;
     }
-    const Piece piece{make_payload(read_part(order.block)), RowEncoding::kExact, versions_[order.block]};
+    const Piece piece = publish_part(order.block);
     const bool goes_to_all = std::ranges::contains(order.absent, true);
     std::vector<Piece> pieces(order.absent.size());
     for (Rank peer = 0; peer < pieces.size(); ++peer) {
@@ -86,16 +86,9 @@ class RotatingWay final : public ShardedWay {
     for (const Piece& piece : pieces) {
       const std::uint32_t part = piece.slot.block;
       if (piece.slot.kind != RoundKind::kPart || piece.version < versions_.at(part)) continue;
-      CONCERTO_CHECK(floats_of(piece.payload).size() == parts_[part].size() * row_floats_, "a part has the wrong size");
       versions_[part] = piece.version;
       install_and_measure(
-          piece, [&] { return read_part(part); },
-          [&] {
-            if (piece.bytes() == 0) return;
-            run_.table(circulating_)
-                .store.unpack(scratch_.view_of_host(floats_of(piece.payload)).data(),
-                              std::array{RowRun{parts_[part], 0}});
-          });
+          piece, [&] { return read_part(part); }, [&] { install_part(part, piece); });
     }
   }
 
@@ -168,6 +161,27 @@ class RotatingWay final : public ShardedWay {
     return copy_to_host(run_.backend, packed);
   }
 
+  /// The holder keeps the rounded rows, so all copies of a version are bit-identical. Rounding them again, as the
+  /// holder of a skipped part does, changes nothing. There are no 8-bit changes, because the next holder lacks the
+  /// base.
+  [[nodiscard]] Piece publish_part(std::uint32_t part) {
+    const std::vector<float> packed = read_part(part);
+    if (!run_.sharding.sends_halves && !run_.sharding.sends_changes)
+      return {make_payload(packed), RowEncoding::kExact, versions_[part]};
+    Piece piece{make_payload(codec_.encode_with_rates(packed)), RowEncoding::kInt16, versions_[part]};
+    install_part(part, piece);
+    return piece;
+  }
+
+  void install_part(std::uint32_t part, const Piece& piece) {
+    std::span<const float> packed = floats_of(piece.payload);
+    std::vector<float> decoded;
+    if (piece.encoding == RowEncoding::kInt16) packed = decoded = codec_.decode_with_rates(packed);
+    CONCERTO_CHECK(packed.size() == parts_[part].size() * row_floats_, "a part has the wrong size");
+    if (packed.empty()) return;
+    run_.table(circulating_).store.unpack(scratch_.view_of_host(packed).data(), std::array{RowRun{parts_[part], 0}});
+  }
+
   void compute(const StepId& step, std::span<float> outgoing) override {
     train_part(step);
     const RowRun run{parts_[part_at(run_.sharding.rank, step.round)], 0};
@@ -211,6 +225,7 @@ class RotatingWay final : public ShardedWay {
   std::vector<EntryIndex> item_counts_ = counts_of(run_, circulating_);
   std::size_t row_floats_ = packed_floats(run_.shape(circulating_), true);
   std::vector<Grid> grids_;
+  RowCodec codec_{run_};
   /// At a relaxed level, by part, the `StepOrder::version` of the last step that has gone into this worker's copy.
   std::vector<std::uint64_t> versions_ = std::vector<std::uint64_t>(parts_.size());
 };

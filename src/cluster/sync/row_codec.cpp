@@ -117,6 +117,32 @@ bool RowCodec::install(const Piece& piece, const RowRoute& route, RowStore& stor
   return true;
 }
 
+std::vector<float> RowCodec::encode_with_rates(std::span<const float> packed) const {
+  const std::size_t floats = halves_.row_floats() + 1;
+  const std::size_t encoded_floats = width(RowEncoding::kInt16) + 1;
+  std::vector<float> encoded(packed.size() / floats * encoded_floats);
+  for_each_index(*backend_, packed.size() / floats, [&](std::size_t k) {
+    const std::span<const float> row = row_of(packed, k, floats);
+    const std::span<float> to = row_of(encoded, k, encoded_floats);
+    halves_.pack(row.first(floats - 1), std::as_writable_bytes(to).first(halves_.row_bytes()));
+    to.back() = row.back();
+  });
+  return encoded;
+}
+
+std::vector<float> RowCodec::decode_with_rates(std::span<const float> encoded) const {
+  const std::size_t floats = halves_.row_floats() + 1;
+  const std::size_t encoded_floats = width(RowEncoding::kInt16) + 1;
+  std::vector<float> packed(encoded.size() / encoded_floats * floats);
+  for_each_index(*backend_, encoded.size() / encoded_floats, [&](std::size_t k) {
+    const std::span<const float> from = row_of(encoded, k, encoded_floats);
+    const std::span<float> row = row_of(packed, k, floats);
+    decode(from, RowEncoding::kInt16, row.first(floats - 1));
+    row.back() = from.back();
+  });
+  return packed;
+}
+
 std::vector<Piece> RowCodec::publish(RowStore& store, const RowRoute& route, RowEncoding encoding,
                                      const std::vector<bool>& absent, const std::function<void()>& solve) const {
   const DistinctRows& distinct = route.distinct_sent(*backend_);

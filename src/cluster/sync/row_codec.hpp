@@ -38,6 +38,10 @@ class RowCodec {
   /// Writes a piece to its sender's part of `rows`. Returns false if its size does not fit.
   bool install(const Piece& piece, const RowRoute& route, RowStore& store, const RowList& rows) const;
 
+  /// These two convert the packed rows of SGD to and from 16 bits. The learning rate that ends each row stays exact.
+  [[nodiscard]] std::vector<float> encode_with_rates(std::span<const float> packed) const;
+  [[nodiscard]] std::vector<float> decode_with_rates(std::span<const float> encoded) const;
+
  private:
   /// Calls `visit` with the number and the values of each listed row. `reads` says that it needs the values, and
   /// `writes` that it changes them.

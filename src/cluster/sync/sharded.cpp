@@ -20,6 +20,9 @@
 namespace concerto {
 namespace {
 
+/// Sending replicas through the host takes far longer than an epoch on a GPU.
+constexpr std::uint32_t kEpochsPerReplica = 8;
+
 /// The blocks of the home side of the rank that is `distance` places before this one.
 std::vector<EpochBlock> blocks_before(const TrainingRun& run, Rank distance, std::uint32_t epoch) {
   const Rank ranks = run.sharding.ranks;
@@ -69,6 +72,7 @@ class ShardedTrainer::Impl {
 
  private:
   void take_entries(const ShardPlan& plan, Rank place);
+  void begin_saving(std::uint32_t epoch);
   /// Holds the start values of these blocks.
   void save_initial(std::span<const EpochBlock> blocks);
   void recompute_mirrored(std::uint32_t epoch, std::span<const EpochBlock> own, const RecoveryLayout& layout,
@@ -239,11 +243,8 @@ void ShardedTrainer::Impl::save_start(std::span<const Rank> successors) {
   run_.data.drop_pages();
 }
 
-ReplicaExchange ShardedTrainer::Impl::save_epoch(std::uint32_t epoch, std::span<const Rank> successors) {
-  // Sending replicas through the host takes far longer than an epoch on a GPU.
-  constexpr std::uint32_t kEpochsPerReplica = 8;
-  training_->end_steps();
-  if (run_.is_in_place() && epoch % kEpochsPerReplica != 0 && epoch < run_.options.epochs) return {};
+/// Drops the saved blocks that are too old, and saves the side that every worker has.
+void ShardedTrainer::Impl::begin_saving(std::uint32_t epoch) {
   Holdings& holdings = *run_.holdings;
   const std::uint32_t best = training_->kept_epoch();
   const std::uint32_t oldest = epoch - std::min(epoch, run_.is_in_place() ? kEpochsPerReplica : 1);
@@ -255,6 +256,13 @@ ReplicaExchange ShardedTrainer::Impl::save_epoch(std::uint32_t epoch, std::span<
     const RowStore& store = run_.table(other).store;
     holdings.save(blocks_of_owner(run_.plan, other, kNoRank, epoch), store.factors(), store.rates());
   }
+}
+
+ReplicaExchange ShardedTrainer::Impl::save_epoch(std::uint32_t epoch, std::span<const Rank> successors) {
+  training_->end_steps();
+  if (run_.is_in_place() && epoch % kEpochsPerReplica != 0 && epoch < run_.options.epochs) return {};
+  begin_saving(epoch);
+  Holdings& holdings = *run_.holdings;
   ReplicaExchange exchange;
   exchange.own = holdings.save(blocks_before(run_, 0, epoch), run_.home().store.factors(), run_.home().store.rates());
   for (const Rank distance : successors)
@@ -272,14 +280,15 @@ std::vector<Piece> ShardedTrainer::Impl::make_tally(std::uint32_t epoch, const S
   training_->end_steps();
   tallied_sums_ = {};
   if (order.skips) return {};
-  if (order.votes) return make_tallies(run_.sharding, order.is_untrained, {}, {}, {});
+  if (order.votes) return make_tallies(run_, order.is_untrained, {}, {}, {});
   const bool is_saved = run_.is_home_apart && run_.sharding.is_elastic;
-  const BlockParcel replicas = is_saved ? save_epoch(epoch, {}).own : BlockParcel();
+  if (is_saved) begin_saving(epoch);
   if (!order.is_untrained) {  // Their loss takes a pass over all interactions, for which it is too slow.
     training_->measure_loss(epoch);
     tallied_sums_ = training_->sums();
   }
-  return make_tallies(run_.sharding, order.is_untrained, tallied_sums_, replicas, successors);
+  return make_tallies(run_, order.is_untrained, tallied_sums_,
+                      is_saved ? blocks_before(run_, 0, epoch) : std::vector<EpochBlock>(), successors);
 }
 
 void ShardedTrainer::Impl::prepare_result() {

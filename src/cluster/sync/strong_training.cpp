@@ -234,8 +234,8 @@ auto StrongTraining::make_balancer(const Roster& roster, const StrongHooks& hook
   const TableShards& users = trainer_->plan().of(setup_.sharding.home);
   RangeBalancer balancer({users.work, users.owners, 1.0 / least_workers_, roster.change == RosterChange::kLeased});
   bool is_epoch_partial = roster.change == RosterChange::kLost || roster.change == RosterChange::kReconnected;
-  return [is_epoch_partial, balancer, this, &roster, &hooks](const EpochRecord& record,
-                                                             std::span<const double> seconds) mutable {
+  return [is_epoch_partial, balancer, owners = users.owners, this, &roster, &hooks](
+             const EpochRecord& record, std::span<const double> seconds) mutable {
     if (std::exchange(is_epoch_partial, false)) return false;
     const std::uint32_t last = record.last_epoch > 0 ? record.last_epoch : setup_.options.epochs;
     const auto blocks = balancer.plan_rebalance(seconds, last - record.epoch);
@@ -243,9 +243,10 @@ auto StrongTraining::make_balancer(const Roster& roster, const StrongHooks& hook
     const auto slowest = static_cast<std::size_t>(std::ranges::max_element(seconds) - seconds.begin());
     order_ = encode_range_order({*blocks, record.epoch, hooks.lease_clock()});
     order_reason_ = fmt::format(
-        "rank {} took {:.1f} times as long as the fastest worker in epoch {}, so it now gets {} of {} blocks of {}",
-        roster.members[slowest].rank, seconds[slowest] / std::ranges::min(seconds), record.epoch, (*blocks)[slowest],
-        std::reduce(blocks->begin(), blocks->end()), side_name(setup_.sharding.home));
+        "rank {} took {:.1f} times as long as the fastest worker in epoch {}, so its share of the {} changes from {} "
+        "to {} of {} blocks",
+        roster.members[slowest].rank, seconds[slowest] / std::ranges::min(seconds), record.epoch,
+        side_name(setup_.sharding.home), std::ranges::count(owners, slowest), (*blocks)[slowest], owners.size());
     return true;
   };
 }

@@ -22,8 +22,9 @@ bool fill_blocks(const Exchange& sums, Rank owner, std::span<const std::byte> pa
 
 }  // namespace
 
-std::vector<Piece> make_tallies(const ShardedOptions& sharding, bool has_untrained_rows, const Exchange& sums,
-                                const BlockParcel& replicas, std::span<const Rank> successors) {
+std::vector<Piece> make_tallies(TrainingRun& run, bool has_untrained_rows, const Exchange& sums,
+                                std::span<const EpochBlock> replicated, std::span<const Rank> successors) {
+  const ShardedOptions& sharding = run.sharding;
   std::vector<std::byte> own;
   for (const GatherBlock& block : sums.blocks) {
     if (block.owner == sharding.rank) own.append_range(sums.buffer.subspan(block.offset, block.bytes));
@@ -32,9 +33,10 @@ std::vector<Piece> make_tallies(const ShardedOptions& sharding, bool has_untrain
   fields(has_untrained_rows, own);
   std::vector pieces(sharding.ranks,
                      Piece{std::make_shared<const std::vector<std::byte>>(RecordEncoder(fields).bytes())});
-  if (replicas.values == nullptr || successors.empty()) return pieces;
-  fields.to_end(replicas.bytes());
-  const Payload with_replicas = std::make_shared<const std::vector<std::byte>>(std::move(fields).bytes());
+  if (replicated.empty()) return pieces;
+  const RowStore& home = run.home().store;
+  const Payload with_replicas =
+      run.holdings->save_behind(std::move(fields).bytes(), replicated, home.factors(), home.rates());
   for (const Rank distance : successors) pieces[(sharding.rank + distance) % sharding.ranks].payload = with_replicas;
   return pieces;
 }
@@ -50,12 +52,8 @@ void ReceivedTallies::take(TrainingRun& run, std::span<const Piece> pieces) {
     fields.read_trusted(received.has_untrained_rows, part);
     received.part.assign_range(part);
     received.is_current = piece.is_current;
-    if (fields.is_at_end()) continue;
-    const BlockParcel replicas =
-        run.holdings->room_for(blocks_of_owner(run.plan, run.sharding.home, piece.sender, piece.epoch));
-    CONCERTO_CHECK(replicas.bytes().size() == fields.rest().size(), "replicas have the wrong size");
-    std::ranges::copy(fields.rest(), replicas.bytes().begin());
-    run.holdings->put(replicas);
+    if (!fields.is_at_end())
+      run.holdings->adopt(blocks_of_owner(run.plan, run.sharding.home, piece.sender, piece.epoch), piece.payload);
   }
 }
 

@@ -11,10 +11,10 @@
 
 namespace concerto {
 
-/// `sums` is empty if this worker has measured nothing. `successors` are distances along the ring of workers.
-[[nodiscard]] std::vector<Piece> make_tallies(const ShardedOptions& sharding, bool has_untrained_rows,
-                                              const Exchange& sums, const BlockParcel& replicas,
-                                              std::span<const Rank> successors);
+/// `sums` is empty if this worker has measured nothing. The blocks `replicated` are saved in `run` and go to the
+/// `successors`, which are distances along the ring of workers.
+[[nodiscard]] std::vector<Piece> make_tallies(TrainingRun& run, bool has_untrained_rows, const Exchange& sums,
+                                              std::span<const EpochBlock> replicated, std::span<const Rank> successors);
 
 /// Keeps what the tallies of all workers have brought, however late.
 class ReceivedTallies {

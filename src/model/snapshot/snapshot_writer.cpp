@@ -174,7 +174,7 @@ class SnapshotWriter::Impl {
       const std::optional<Snapshot> snapshot = held_folder_->finish(number, turn.head, turn.writers);
       if (!snapshot) return false;
       const std::string name = snapshot->path.filename().string();
-      log_.info(fmt::format("snapshot {} is written: {:.1f} MB in {}", name,
+      log_.info(fmt::format("checkpoint {} is written: {:.1f} MB in {}", name,
                             static_cast<double>(snapshot->bytes()) / 1e6, folder_.string()));
       const std::scoped_lock lock(mutex_);
       ++counts_.finished;

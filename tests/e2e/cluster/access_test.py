@@ -155,7 +155,7 @@ class AccessTest(ElasticJobsTest):
 
     def test_the_log_has_losses_snapshots_and_rollbacks_and_shows_every_change_to_it(self):
         job = self.start_training(*SNAPSHOTS, ranks=3)
-        snapshot = job.await_line(r"snapshot (\S+) is written", since=0)[1]
+        snapshot = job.await_line(r"checkpoint (\S+) is written", since=0)[1]
         self.await_record(f"snapshot: .*{snapshot}")  # what a rank has not yet reported dies with it
         self.signal_rank(0)
         self.await_record("revoked: .*rank 0.*no longer a member")

@@ -134,7 +134,7 @@ class ImplicitAuto(ElasticJobsTest):
         job = self.start_training("output.checkpoints=snaps", "output.checkpoint_every=2",
                                   "output.checkpoint_keep=1000",
                                   options=("--max-restarts", 1, "--min-ranks", 1))
-        snapshot = job.await_line(r"snapshot (\S+) is written", since=0)[1]
+        snapshot = job.await_line(r"checkpoint (\S+) is written", since=0)[1]
         self.control("rollback", snapshot)
         self.control("level", "bounded")
         self.signal_rank(0)

@@ -84,7 +84,7 @@ class JobLevelTest(ElasticJobsTest):
     def test_changes_and_requests_outlive_the_coordinator_and_a_rollback(self):
         job = self.start_training(3, *MANUAL, "output.checkpoints=snaps", "output.checkpoint_every=2",
                                   "output.checkpoint_keep=1000", options=("--max-restarts", 1, "--min-ranks", 1))
-        snapshot = job.await_line(r"snapshot (\S+) is written", since=0)[1]
+        snapshot = job.await_line(r"checkpoint (\S+) is written", since=0)[1]
         self.set_level(job, "bounded")
         self.signal_rank(0, signal.SIGSTOP)
         with subprocess.Popen([PROGRAM, "job", "level", self.scratch.name, "eventual"], text=True,

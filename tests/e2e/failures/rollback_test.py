@@ -9,7 +9,7 @@ from launching import PROGRAM
 SNAPSHOTS = ("output.checkpoints=snaps", "output.checkpoint_every=2", "output.checkpoint_keep=1000")
 EXACT = ("solver.inner=cholesky", "compute.deterministic=true")
 PACED = "emulation.pace=20"
-WRITTEN = r"snapshot (\d+-epoch-\d+) is written"
+WRITTEN = r"checkpoint (\d+-epoch-\d+) is written"
 
 
 class RollbackTest(ElasticJobsTest):
@@ -65,7 +65,7 @@ class RollbackTest(ElasticJobsTest):
         script = self.with_faults({0: "kill 1 snaps/000002-epoch", 1: "unreadable 1 snaps/000001-epoch"}) + 'exec "$@"'
         job = self.start_job(ranks, *SNAPSHOTS, *EXACT, PACED, options=("--max-restarts", 0, "--min-ranks", 1),
                              script=script)
-        job.await_line("snapshot 000002-.* is written")
+        job.await_line("checkpoint 000002-.* is written")
         self.control("rollback", 1, status=status)
         job.await_line("rank 1 cannot read the checkpoint for the rollback", since=0)
         return job

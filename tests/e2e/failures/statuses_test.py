@@ -132,7 +132,7 @@ class StatusesTest(ElasticJobsTest):
         self.call(PROGRAM, "prepare", "text/train.txt", "--test", "text/test.txt", "--out", "data", *key)
         self.train(0, "solver.epochs=1", *key)
         job = self.start_job(2, "output.checkpoints=snaps", "output.checkpoint_every=1", *key)
-        job.await_line("snapshot .* is written")
+        job.await_line("checkpoint .* is written")
         for path in ("out/model", "out", "snaps", "data"):
             refused = self.call(PROGRAM, "key", "change", path, *key, "--to", "new.key", status=2)
             self.assertIn("is using", refused.stderr)

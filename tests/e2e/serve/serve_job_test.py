@@ -131,7 +131,7 @@ class ServeJobTest(ElasticJobsTest):
     def test_a_snapshot_stays_and_a_rollback_is_followed(self):
         job = self.start_job(2, PACED, *EXACT, "output.checkpoints=snaps", "output.checkpoint_every=2",
                              "output.checkpoint_keep=1000", options=("--min-ranks", 1))
-        name, epoch = job.await_line(r"snapshot (\d+-epoch-(\d+)) is written").groups()
+        name, epoch = job.await_line(r"checkpoint (\d+-epoch-(\d+)) is written").groups()
         server = self.serve(job)
         question = f"/factors?users={IDS}&items={IDS}"
         first = server.answer(f"{question}&at={name}")

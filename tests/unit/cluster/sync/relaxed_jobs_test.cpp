@@ -48,7 +48,8 @@ std::vector<RelaxedJob> all_relaxed_jobs() {
                            {"EightBits", "Ratings", {.is_partitioned = true, .wide_above = 8, .sends_changes = true}},
                            {"EightBitsReplicated", "Cholesky", {.sends_changes = true}},
                            {"SgdReplicated", "Sgd", {}, 0.1},
-                           {"SgdPartitioned", "Sgd", {.is_partitioned = true}, 0.1}});
+                           {"SgdPartitioned", "Sgd", {.is_partitioned = true}, 0.1},
+                           {"SgdSixteenBits", "Sgd", {.is_partitioned = true, .sends_halves = true}, 0.1}});
   return jobs;
 }
 

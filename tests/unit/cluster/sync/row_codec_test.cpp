@@ -101,6 +101,19 @@ TEST_P(RowCodecTest, APieceOfAnotherSizeIsNotInstalled) {
   EXPECT_TRUE(same_bytes(receivers[0].factors(), FactorTable(shape)));
 }
 
+TEST_P(RowCodecTest, RowsOfSgdKeepTheirRatesAndCanBePassedOnUnchanged) {
+  const std::size_t floats = packed_floats(shape, true);
+  std::vector<float> packed(3 * floats);
+  for (float& value : packed) value = static_cast<float>(random.uniform()) - 0.5F;
+  const std::vector<float> encoded = codec.encode_with_rates(packed);
+  EXPECT_EQ(encoded.size(), 3 * (codec.width(RowEncoding::kInt16) + 1));
+  const std::vector<float> rounded = codec.decode_with_rates(encoded);
+  ASSERT_EQ(rounded.size(), packed.size());
+  for (std::size_t k = 0; k < packed.size(); ++k)
+    EXPECT_NEAR(rounded[k], packed[k], k % floats < shape.rank ? 0x1p-16 : 0.0) << k;
+  EXPECT_EQ(codec.decode_with_rates(codec.encode_with_rates(rounded)), rounded);
+}
+
 INSTANTIATE_TEST_SUITE_P(Encodings, RowCodecTest,
                          ::testing::Combine(::testing::Values(RowEncoding::kExact, RowEncoding::kInt16,
                                                               RowEncoding::kInt8, RowEncoding::kChanges),

@@ -283,7 +283,7 @@ TEST_F(Snapshots, TheWriterFinishesByItselfWhenALatePartComes) {
   EXPECT_FALSE(holder.is_busy());
   EXPECT_EQ(names(), "");
   SnapshotWriter(path, folder->run(), 1, log).write(1, part_of(1, {4, 6}));
-  EXPECT_THAT(said.get_future().get(), HasSubstr("snapshot 000001-epoch-1 is written"));
+  EXPECT_THAT(said.get_future().get(), HasSubstr("checkpoint 000001-epoch-1 is written"));
   holder.wait();
   EXPECT_EQ(holder.counts().newest, "000001-epoch-1");
   EXPECT_EQ(holder.counts().bytes, 32U);
