@@ -7,14 +7,18 @@ import subprocess
 import sys
 import sysconfig
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from pathlib import Path
 
 from clang_tidy import PROGRAM, Tidy
-from lint_selection import Language, Selected, available_history, has_commit, is_test, select, working_tree
+from lint_selection import Language, Selected, available_history, changed_since, has_commit, is_test, select, working_tree
 
 # The released commits, from 0.1.0 on. In the files of the first, only new and changed lines are checked.
 RELEASES = ("4abaca2", "4b5ab4a", "fccbc90d", "bd6389c9", "025c11c5")
+# A commit of main on which .ci/run has passed. A source is still clean if all that it reads is the same as there.
+LINTED_COMMIT = "d57ef5a0"
+TIDY_SETTINGS = (".clang-tidy", "clang_tidy.py", "join_sources.py", "compile_commands.py")
 RECORDED_RELEASES = "tests/compatibility/releases/"
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -97,7 +101,17 @@ def run_shellcheck(files: Sequence[Selected]) -> bool:
                             for found in json.loads(output_of(command, (0, 1)))["comments"]))
 
 
-def run_clang_tidy(files: Sequence[Selected]) -> bool:
+def files_to_check(tidy: Tidy, linted: str) -> list[Path]:
+    """Leaves out the selected files that were clean in the commit `linted`, if their results cannot have changed."""
+    changed = {ROOT / path for path in changed_since(ROOT, linted)}
+    if any(path.name in TIDY_SETTINGS for path in changed):
+        return list(tidy.selection)
+    files = [path for path in tidy.selection if tidy.source_for(path).files & changed]
+    say(f"{len(tidy.selection) - len(files)} C++ files and their headers are unchanged since they passed in {linted}")
+    return files
+
+
+def run_clang_tidy(files: Sequence[Selected], linted: str | None) -> bool:
     """Configures the preset tidy with the fuzzing harnesses and, if it is needed, the Python module."""
     require(PROGRAM)
     options = ["-DCONCERTO_PYTHON=OFF"]
@@ -110,17 +124,19 @@ def run_clang_tidy(files: Sequence[Selected]) -> bool:
             say(f"SKIPPED: Python.h is missing (package python3-dev): {' '.join(file.path for file in engine)}")
             files = [file for file in files if file not in engine]
     output_of(["cmake", "--preset", "tidy", "-DCONCERTO_BUILD_FUZZERS=ON", *options])
-    return Tidy(ROOT, ROOT / "build/tidy", files).run()
+    tidy = Tidy(ROOT, ROOT / "build/tidy", files)
+    return tidy.run(files_to_check(tidy, linted) if linted else None)
 
 
-def lint(selection: Sequence[Selected]) -> bool:
+def lint(selection: Sequence[Selected], linted: str | None) -> bool:
     """Runs every linter, also after one has failed."""
     def written_in(language: Language) -> list[Selected]:
         return [file for file in selection if file.language is language]
 
     python = written_in(Language.PYTHON)
-    runs = [(run_ruff, python), (run_mypy, [file for file in python if not is_test(file.path)]),
-            (run_shellcheck, written_in(Language.SHELL)), (run_clang_tidy, written_in(Language.CPP))]
+    runs: list[tuple[Callable[[Sequence[Selected]], bool], list[Selected]]] = [
+        (run_ruff, python), (run_mypy, [file for file in python if not is_test(file.path)]),
+        (run_shellcheck, written_in(Language.SHELL)), (partial(run_clang_tidy, linted=linted), written_in(Language.CPP))]
     passed = True
     for run, files in runs:
         try:
@@ -157,7 +173,8 @@ def main() -> int:
         return 0
     if recorded:
         say(f"SKIPPED: {len(recorded)} files in {RECORDED_RELEASES}, which must stay as they were recorded")
-    passed = lint(selection)
+    is_default = not (arguments.long or arguments.since or missing)
+    passed = lint(selection, LINTED_COMMIT if is_default and has_commit(ROOT, LINTED_COMMIT) else None)
     say(f"lint {'passed' if passed else 'FAILED'}: {len(selection)} files selected")
     return 0 if passed else 1
 

@@ -8,7 +8,7 @@ import tempfile
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "scripts/lib"))
-from lint_selection import Language, available_history, has_commit, select
+from lint_selection import Language, available_history, changed_since, has_commit, select
 
 # Neither the user's settings nor the variables of a git hook may reach the temporary repositories.
 for name in [name for name in os.environ if name.startswith("GIT_")]:
@@ -138,6 +138,13 @@ class LintSelectionTest(unittest.TestCase):
         self.assertEqual(available_history(self.root, [first, second, "0123abc"]), [first, second])
         self.assertEqual(available_history(self.root, ["0123abc", second]), [oldest, second])
         self.assertEqual(available_history(self.root, ["0123abc", "4567abc"]), [oldest])
+
+    def test_every_difference_from_a_linted_commit_counts(self):
+        linted = self.commit({f"{name}.hpp": source(name) for name in ("same", "moved", "reworded", "edited")})
+        self.commit({"moved.hpp": None, "to/moved.hpp": source("moved"), "reworded.hpp": "//\n" + source("reworded")})
+        self.write({"edited.hpp": source("edited", includes=""), "untracked.hpp": ""})
+        self.assertEqual(changed_since(self.root, linted),
+                         {"moved.hpp", "to/moved.hpp", "reworded.hpp", "edited.hpp", "untracked.hpp"})
 
     def test_a_missing_commit_is_noticed(self):
         self.assertTrue(has_commit(self.root, self.commit({})))
