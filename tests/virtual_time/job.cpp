@@ -113,7 +113,7 @@ class Worker {
   void all_gather(const Exchange& what, Event done);
   void exchange_for_lane(const Pieces& pieces);
   [[nodiscard]] WorkerLink make_link();
-  [[nodiscard]] bool wants_to_move_blocks(std::uint32_t epochs_left, std::span<const double> seconds);
+  [[nodiscard]] bool wants_to_move_blocks(std::uint32_t epochs_left, const ComputeTimes& times);
   void end_epoch(bool goes_on);
 
   void perform(const ExchangeFacts& e);
@@ -400,14 +400,16 @@ void Worker::perform(const InstallRows& e) {
       return charge_rows(kUnpacking, encoding_of_exchanges(), bytes, meter_.time([&] { trainer_.install(e.step); }));
     }
     double taken = meter_.time([&] { (void)trainer_.take_pieces(e.step, *e.pieces); });
-    std::vector<double> seconds;
+    ComputeTimes times;
     for (const Piece& piece : *e.pieces) {
       if (piece.sender != rank_) charge_rows(kUnpacking, piece.encoding, piece.bytes(), std::exchange(taken, 0.0));
-      if (piece.slot.kind == RoundKind::kTally && piece.is_current) seconds.push_back(piece.tally.seconds);
+      if (piece.slot.kind != RoundKind::kTally || !piece.is_current) continue;
+      times.seconds.push_back(piece.tally.seconds);
+      times.sweep_ratios.push_back(piece.tally.sweep_ratio);
     }
-    if (!balancer_ || wants_to_adjourn_ || seconds.size() < job_.setup.workers) return;
+    if (!balancer_ || wants_to_adjourn_ || times.seconds.size() < job_.setup.workers) return;
     const bool is_last = node_->deadlines()->epochs().is_last();
-    wants_to_adjourn_ = wants_to_move_blocks(is_last ? 0 : job_.setup.options.epochs - e.step.epoch, seconds);
+    wants_to_adjourn_ = wants_to_move_blocks(is_last ? 0 : job_.setup.options.epochs - e.step.epoch, times);
   };
   compute(work, [this, step = e.step] {
     if (job_.judge) job_.judge->take(trainer_, step.side);  // Under strong, wide rows change only here.
@@ -447,12 +449,12 @@ void Worker::end_epoch(bool goes_on) {
   all_gather(seconds, [this, conclude] {
     const EpochRecord& record = trainer_.last_epoch();
     const std::uint32_t last = record.last_epoch > 0 ? record.last_epoch : job_.setup.options.epochs;
-    conclude(wants_to_move_blocks(last - record.epoch, epoch_seconds_));
+    conclude(wants_to_move_blocks(last - record.epoch, {epoch_seconds_}));
   });
 }
 
-bool Worker::wants_to_move_blocks(std::uint32_t epochs_left, std::span<const double> seconds) {
-  const std::optional<RangeLeases> blocks = balancer_->plan_rebalance(seconds, epochs_left);
+bool Worker::wants_to_move_blocks(std::uint32_t epochs_left, const ComputeTimes& times) {
+  const std::optional<RangeLeases> blocks = balancer_->plan_rebalance(times, epochs_left);
   if (!job_.order) job_.order = blocks;
   return blocks.has_value();
 }

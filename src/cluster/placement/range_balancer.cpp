@@ -16,6 +16,16 @@ constexpr auto kRangeOrderCodec = make_codec<RangeOrder>([](auto& fields, auto& 
   fields.to_end(order.blocks);
 });
 
+/// Returns whether a worker was slow in only one of the two sweeps. The slowest worker is left out, because it does so
+/// few steps that its fixed costs distort the ratio.
+bool shows_disturbance(const ComputeTimes& times) {
+  constexpr double kMostDeviation = 1.5;
+  std::vector<double> ratios = times.sweep_ratios;
+  if (ratios.size() < 2) return false;
+  ratios.erase(ratios.begin() + (std::ranges::max_element(times.seconds) - times.seconds.begin()));
+  return std::ranges::max(ratios) > kMostDeviation * std::ranges::min(ratios);
+}
+
 }  // namespace
 
 std::string encode_range_order(const RangeOrder& order) {
@@ -80,19 +90,28 @@ double RangeBalancer::saved_fraction(std::span<const std::uint32_t> blocks, std:
   return 1.0 - longest / std::ranges::max(seconds);
 }
 
-std::optional<std::vector<std::uint32_t>> RangeBalancer::plan_rebalance(std::span<const double> seconds,
+/// Where workers slow down and recover by themselves, one of them often looks like a straggler for an epoch or two.
+std::optional<std::vector<std::uint32_t>> RangeBalancer::plan_rebalance(const ComputeTimes& times,
                                                                         std::uint32_t epochs_left) {
   constexpr double kClearGain = 0.25;
   constexpr double kLeastGain = 0.1;
-  constexpr double kEpochsOfMove = 0.5;   // The cost of a move in epochs, for reading the interactions again.
+  constexpr std::size_t kEpochsIfDisturbed = 3;
   constexpr double kSecondsOfMove = 0.1;  // The cost of a move in seconds, for reconnecting.
-  const std::vector<double> earlier = std::exchange(earlier_seconds_, {seconds.begin(), seconds.end()});
-  std::vector<std::uint32_t> blocks = divide_blocks(compute_speeds(seconds));
-  double expected = saved_fraction(blocks, seconds);
-  const bool is_clear = expected >= kClearGain && earlier.empty() && !options_.was_balanced;
-  if (!is_clear && !planted(NodeBug::kLeaseOnOneEpoch))
-    expected = earlier.empty() ? 0.0 : std::min(expected, saved_fraction(blocks, earlier));
-  const double saved_seconds = (expected * epochs_left - kEpochsOfMove) * std::ranges::max(seconds);
+  // Its cost in epochs, for reading the interactions again. At a relaxed level, an iteration also waits for everyone.
+  const double epochs_of_move = times.sweep_ratios.empty() ? 0.5 : 1.5;
+  recent_seconds_.insert(recent_seconds_.begin(), times.seconds);
+  if (recent_seconds_.size() > kEpochsIfDisturbed) recent_seconds_.pop_back();
+  has_seen_disturbance_ = has_seen_disturbance_ || shows_disturbance(times);
+
+  std::vector<std::uint32_t> blocks = divide_blocks(compute_speeds(times.seconds));
+  double expected = saved_fraction(blocks, times.seconds);
+  const bool is_clear = expected >= kClearGain && recent_seconds_.size() == 1 && !options_.was_balanced;
+  std::size_t epochs = is_clear || planted(NodeBug::kLeaseOnOneEpoch) ? 1 : 2;
+  if (has_seen_disturbance_) epochs = kEpochsIfDisturbed;
+  if (recent_seconds_.size() < epochs) return std::nullopt;
+  for (const std::vector<double>& seconds : std::span(recent_seconds_).first(epochs))
+    expected = std::min(expected, saved_fraction(blocks, seconds));
+  const double saved_seconds = (expected * epochs_left - epochs_of_move) * std::ranges::max(times.seconds);
   if (expected >= kLeastGain && saved_seconds > kSecondsOfMove) return blocks;
   return std::nullopt;
 }

@@ -30,12 +30,18 @@ struct RangeBalancerOptions {
   bool was_balanced = false;
 };
 
+/// What the workers have measured in one epoch, by worker.
+struct ComputeTimes {
+  std::vector<double> seconds;
+  std::vector<double> sweep_ratios{};  ///< At a relaxed level, `Tally::sweep_ratio`. Under `strong`, it is empty.
+};
+
 class RangeBalancer {
  public:
   explicit RangeBalancer(RangeBalancerOptions options);
 
-  /// Takes each worker's compute time for one epoch. Returns RangeOrder::blocks if a move is worth its cost.
-  [[nodiscard]] std::optional<std::vector<std::uint32_t>> plan_rebalance(std::span<const double> seconds,
+  /// Takes the times of one epoch. Returns RangeOrder::blocks if a move is worth its cost.
+  [[nodiscard]] std::optional<std::vector<std::uint32_t>> plan_rebalance(const ComputeTimes& times,
                                                                          std::uint32_t epochs_left);
 
  private:
@@ -46,7 +52,8 @@ class RangeBalancer {
   [[nodiscard]] double saved_fraction(std::span<const std::uint32_t> blocks, std::span<const double> seconds) const;
 
   RangeBalancerOptions options_;
-  std::vector<double> earlier_seconds_;
+  std::vector<std::vector<double>> recent_seconds_;  ///< Of the last epochs, beginning with the newest.
+  bool has_seen_disturbance_ = false;
 };
 
 }  // namespace concerto

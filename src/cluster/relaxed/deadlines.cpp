@@ -118,6 +118,8 @@ bool Deadlines::enter_sweep() {
     has_skipped_ = false;
     is_whole_ = side() == Side::kItems;
   }
+  seconds_before_sweep_ = busy_seconds_;
+  work_before_sweep_ = work_.front();
   rounds_.clear();
   tallies_.clear();
   sent_ = completed_ = 0;

@@ -164,6 +164,8 @@ class Deadlines {
   /// The work that was done, and the same including the skipped steps that were only refinements.
   std::array<double, 2> work_{};
   double work_of_iteration_ = 0.0;
+  double seconds_before_sweep_ = 0.0;  ///< `busy_seconds_` when the present sweep began.
+  double work_before_sweep_ = 0.0;     ///< The same for the work that was done.
   std::vector<std::optional<Tally>> tallies_;
 
   // The present sweep.

@@ -26,11 +26,11 @@ constexpr auto kMessageHeadCodec = make_codec<MessageHead>([](auto& fields, auto
   fields.require(is_count(status.progress) && is_count(status.stamp) && is_count(status.echo));
   fields.each(head.message.piece, [&](auto& piece) {
     auto& [side, kind, block, pass] = piece.slot;
-    auto& [progress, share, seconds, votes, closes] = piece.tally;
+    auto& [progress, share, seconds, votes, closes, sweep_ratio] = piece.tally;
     fields(piece.encoding, piece.version, piece.at.sweep, piece.at.round, side, kind, block, pass, piece.epoch);
     fields.require(piece.encoding <= RowEncoding::kChanges && side <= Side::kItems && kind <= RoundKind::kTally);
-    if (kind == RoundKind::kTally) fields(progress, share, seconds, votes, closes);
-    fields.require(is_count(progress) && share >= 0.0 && share <= 1.0 && is_count(seconds));
+    if (kind == RoundKind::kTally) fields(progress, share, seconds, votes, closes, sweep_ratio);
+    fields.require(is_count(progress) && share >= 0.0 && share <= 1.0 && is_count(seconds) && is_count(sweep_ratio));
   });
 });
 

@@ -62,11 +62,12 @@ enum class RowEncoding : std::uint8_t {
 
 /// A worker's account of an iteration.
 struct Tally {
-  double progress = 0.0;  ///< The epochs that the job had completed before.
-  double share = 1.0;     ///< The fraction of its work that it did not skip.
-  double seconds = 0.0;   ///< The time that all of its work would have taken.
-  bool votes = false;     ///< Whether it is ready for a barrier.
-  bool closes = false;    ///< Whether it trained the iteration as the last one.
+  double progress = 0.0;     ///< The epochs that the job had completed before.
+  double share = 1.0;        ///< The fraction of its work that it did not skip.
+  double seconds = 0.0;      ///< The time that all of its work would have taken.
+  bool votes = false;        ///< Whether it is ready for a barrier.
+  bool closes = false;       ///< Whether it trained the iteration as the last one.
+  double sweep_ratio = 1.0;  ///< The time for a unit of work in its second sweep, relative to its first.
 };
 
 using Payload = std::shared_ptr<const std::vector<std::byte>>;

@@ -43,18 +43,19 @@ void RankDriver::install_pieces(const InstallRows& e) {
 }
 
 void RankDriver::compare_speeds(const InstallRows& e) {
-  std::vector<double> seconds;
+  ComputeTimes times;
   for (const Piece& piece : e.pieces.value()) {
     if (piece.slot.kind != RoundKind::kTally || !piece.is_current) continue;
-    seconds.push_back(piece.tally.seconds);
+    times.seconds.push_back(piece.tally.seconds);
+    times.sweep_ratios.push_back(piece.tally.sweep_ratio);
     if (piece.sender == run_.node.rank && run_.watch.meter != nullptr)
       run_.watch.meter->record_pass(piece.tally.share / run_.node.ranks);
   }
-  if (!run_.rebalances || wants_rebalancing_ || seconds.size() < run_.node.ranks) return;
+  if (!run_.rebalances || wants_rebalancing_ || times.seconds.size() < run_.node.ranks) return;
   EpochRecord record;
   record.epoch = e.step.epoch;
   if (node_.deadlines()->epochs().is_last()) record.last_epoch = record.epoch;
-  wants_rebalancing_ = run_.rebalances(record, seconds);
+  wants_rebalancing_ = run_.rebalances(record, times);
 }
 
 /// No operation is under way between barriers, so one is started to let the communicator fail with the right suspect.

@@ -1,5 +1,6 @@
 // Decides which of its own steps a late worker skips (see deadlines.hpp).
 #include <algorithm>
+#include <cmath>
 #include <ranges>
 
 #include "cluster/relaxed/deadlines.hpp"
@@ -111,8 +112,16 @@ Tally Deadlines::own_tally() const {
     return has_skipped_ || !is_whole_ ? std::min(1.0, work / std::max(work_of_iteration_, 1.0)) : 1.0;
   };
   constexpr double kLeastShare = 0.01;
-  return {epochs_.progress(), work_of_iteration_ > 0.0 ? share(work_.back()) : 1.0,
-          busy_seconds_ / std::max(kLeastShare, share(work_.front())), votes_, epochs_.is_last()};
+  Tally tally{epochs_.progress(), work_of_iteration_ > 0.0 ? share(work_.back()) : 1.0,
+              busy_seconds_ / std::max(kLeastShare, share(work_.front())), votes_, epochs_.is_last()};
+  // A pause rarely hits both sweeps, so the faster one tells the worker's lasting speed.
+  const double first = seconds_before_sweep_ / work_before_sweep_;
+  const double second = (busy_seconds_ - seconds_before_sweep_) / (work_.front() - work_before_sweep_);
+  if (std::isnormal(first) && std::isnormal(second)) {
+    tally.seconds = work_of_iteration_ * std::min(first, second);
+    tally.sweep_ratio = std::min(second / first, 1e6);
+  }
+  return tally;
 }
 
 /// A sweep with sums says little, because its rows may be few.

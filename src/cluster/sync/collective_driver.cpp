@@ -229,7 +229,7 @@ void RankDriver::end_epoch(bool goes_on) {
   for (Rank rank = 0; rank < run_.node.ranks; ++rank)
     seconds.blocks.push_back({rank, rank * sizeof(double), sizeof(double)});
   exchange(seconds, outcome_.epochs.back().epoch, Purpose::kPacing,
-           [this, conclude] { conclude(run_.rebalances(outcome_.epochs.back(), epoch_seconds_)); });
+           [this, conclude] { conclude(run_.rebalances(outcome_.epochs.back(), {epoch_seconds_})); });
 }
 
 /// Collectives must begin in the same order on all workers, so only the last batch travels beside the next epoch.

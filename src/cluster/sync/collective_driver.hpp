@@ -12,6 +12,7 @@
 
 #include "base/result.hpp"
 #include "cluster/metrics/step_watch.hpp"
+#include "cluster/placement/range_balancer.hpp"
 #include "cluster/sync/node.hpp"
 #include "cluster/sync/sharded.hpp"
 #include "comm/communicator.hpp"
@@ -68,9 +69,9 @@ struct RankRun {
   RunSnapshots* snapshots = nullptr;  ///< that the trainer is tied to, if any
   bool may_exchange_in_place = true;
   bool keeps_late_rows = true;  ///< Whether rounds that have arrived are still installed after a failure.
-  /// If it is set, it gets the compute time of each worker after each epoch, and all adjourn if it returns true. At
+  /// If it is set, it gets the compute times of the workers after each epoch, and all adjourn if it returns true. At
   /// a relaxed level, the workers need not get the same times.
-  std::function<bool(const EpochRecord&, std::span<const double> seconds)> rebalances{};
+  std::function<bool(const EpochRecord&, const ComputeTimes&)> rebalances{};
 };
 
 /// Runs the trainer to its end: exchanges its facts unless it has them, then does what the node says. After a failure

@@ -234,12 +234,13 @@ auto StrongTraining::make_balancer(const Roster& roster, const StrongHooks& hook
   const TableShards& users = trainer_->plan().of(setup_.sharding.home);
   RangeBalancer balancer({users.work, users.owners, 1.0 / least_workers_, roster.change == RosterChange::kLeased});
   bool is_epoch_partial = roster.change == RosterChange::kLost || roster.change == RosterChange::kReconnected;
-  return [is_epoch_partial, balancer, owners = users.owners, this, &roster, &hooks](
-             const EpochRecord& record, std::span<const double> seconds) mutable {
+  return [is_epoch_partial, balancer, owners = users.owners, this, &roster, &hooks](const EpochRecord& record,
+                                                                                    const ComputeTimes& times) mutable {
     if (std::exchange(is_epoch_partial, false)) return false;
     const std::uint32_t last = record.last_epoch > 0 ? record.last_epoch : setup_.options.epochs;
-    const auto blocks = balancer.plan_rebalance(seconds, last - record.epoch);
+    const auto blocks = balancer.plan_rebalance(times, last - record.epoch);
     if (!blocks) return false;
+    const std::vector<double>& seconds = times.seconds;
     const auto slowest = static_cast<std::size_t>(std::ranges::max_element(seconds) - seconds.begin());
     order_ = encode_range_order({*blocks, record.epoch, hooks.lease_clock()});
     order_reason_ = fmt::format(

@@ -15,7 +15,7 @@ MOVIELENS = pathlib.Path(os.environ.get("CONCERTO_TEST_DATA", "")) / "ml-1m-rank
 
 class VirtualTimeTest(ProgramTest):
     def check(self, file, workers, seeds, scenario, limits):
-        """A saved model that misses the loss of strong has an infinite time."""
+        """Returns the rows of the table. A saved model that misses the loss of strong has an infinite time."""
         table = subprocess.run([f"{PROGRAM}-levels", file, f"--workers={workers}", f"--seeds={seeds}",
                                 f"--scenarios={scenario}", f"--methods={','.join(limits)}"],
                                text=True, stdout=subprocess.PIPE, timeout=3 * SECONDS, check=True).stdout
@@ -24,6 +24,7 @@ class VirtualTimeTest(ProgramTest):
             with self.subTest(scenario=scenario, method=method, workers=workers):
                 times = [float(row["to_loss"]) for row in rows if row["method"] == method]
                 self.assertLess(statistics.mean(times), limit)
+        return rows
 
     def test_generated_data(self):
         self.run_well("synth", "--implicit", "--rank", 8, "--users", 1500, "--items", 1500, "--entries", 60000,
@@ -35,6 +36,11 @@ class VirtualTimeTest(ProgramTest):
     @unittest.skipUnless(MOVIELENS.exists(), "MovieLens 1M is not available")
     def test_a_slow_worker_on_movielens(self):
         self.check(MOVIELENS, 4, 3, "slow", {"eventual": 0.7, "auto": 0.5})
+
+    @unittest.skipUnless(MOVIELENS.exists(), "MovieLens 1M is not available")
+    def test_auto_moves_no_blocks_because_of_passing_disturbances(self):
+        rows = self.check(MOVIELENS, 16, 1, "jitter,pauses", {"auto": 1.0})
+        self.assertEqual([row["moves"] for row in rows], ["0", "0"])
 
     @unittest.skipUnless(MOVIELENS.exists(), "MovieLens 1M is not available")
     @long_only

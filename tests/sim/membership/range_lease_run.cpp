@@ -71,8 +71,8 @@ class RangeLeaseRun {
     std::vector<double> measured = seconds();
     for (double& one : measured) one *= between(0.98, 1.02);
     measured[random_.below(measured.size())] *= hiccup;
-    require(!RangeBalancer(balancer_).plan_rebalance(measured, 0), "blocks move after the last epoch");
-    const auto decided = balancer_.plan_rebalance(measured, 20);
+    require(!RangeBalancer(balancer_).plan_rebalance({measured}, 0), "blocks move after the last epoch");
+    const auto decided = balancer_.plan_rebalance({measured}, 20);
     if (!decided) return false;
     const std::vector<std::uint32_t> blocks = parse_range_order(encode_range_order({*decided})).blocks;
     require(blocks.size() == speeds_.size() && std::ranges::min(blocks) > 0, "a worker gets no block");

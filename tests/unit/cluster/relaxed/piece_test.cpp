@@ -30,17 +30,17 @@ PeerMessage drawn_message(Random& random) {
   piece.slot = {static_cast<Side>(random.below(2)), static_cast<RoundKind>(random.below(8)), random(), random()};
   piece.epoch = random();
   if (piece.slot.kind == RoundKind::kTally)
-    piece.tally = {100 * random.uniform(), random.uniform(), random.uniform(), flag(), flag()};
+    piece.tally = {100 * random.uniform(), random.uniform(), random.uniform(), flag(), flag(), random.uniform()};
   return message;
 }
 
 auto sent_fields(const PeerMessage& message) {
   const auto& [sweep, progress, barriers, is_closing, received, stamp, echo] = message.status;
   const Piece piece = message.piece.value_or(Piece{});
-  const auto& [done, share, seconds, votes, closes] = piece.tally;
+  const auto& [done, share, seconds, votes, closes, sweep_ratio] = piece.tally;
   return std::tuple(sweep, progress, barriers, is_closing, received, stamp, echo, message.piece.has_value(),
                     piece.payload, piece.encoding, piece.version, piece.at, piece.slot, piece.epoch, done, share,
-                    seconds, votes, closes);
+                    seconds, votes, closes, sweep_ratio);
 }
 
 TEST(PeerMessageBytes, ComeBackWholeOrNotAtAll) {
@@ -85,7 +85,7 @@ TEST(PeerMessageBytes, WithAValueOutOfRangeAreRefused) {
        {-1.0, 1e10, std::numeric_limits<double>::quiet_NaN(), std::numeric_limits<double>::infinity()}) {
     for (const PeerStatus& status : {PeerStatus{.progress = wrong}, {.stamp = wrong}, {.echo = wrong}})
       EXPECT_FALSE(passes(status, {})) << wrong;
-    for (const Tally& tally : {Tally{.progress = wrong}, {.share = wrong}, {.seconds = wrong}})
+    for (const Tally& tally : {Tally{.progress = wrong}, {.share = wrong}, {.seconds = wrong}, {.sweep_ratio = wrong}})
       EXPECT_FALSE(passes({}, {.slot = of_tally, .tally = tally})) << wrong;
   }
   EXPECT_FALSE(passes({}, {.encoding = static_cast<RowEncoding>(4)}));
