@@ -169,13 +169,6 @@ def available_history(root: Path, commits: Sequence[str]) -> list[str]:
     return [first, *(commit for commit in commits[1:] if has_commit(root, commit))]
 
 
-def changed_since(root: Path, commit: str) -> set[str]:
-    """Returns the paths at which the working tree differs from a commit in any byte."""
-    tracked = git(root, "diff", "-z", "--name-only", "--no-renames", commit)
-    untracked = git(root, "ls-files", "-z", "--others", "--exclude-standard")
-    return set((tracked + untracked).decode().split("\0")) - {""}
-
-
 def tree_of(files: Iterable[tuple[str, bytes]]) -> Tree:
     return {path: Version(language, content) for path, content in files if (language := language_of(path, content))}
 

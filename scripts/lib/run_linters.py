@@ -12,13 +12,11 @@ from functools import partial
 from pathlib import Path
 
 from clang_tidy import PROGRAM, Tidy
-from lint_selection import Language, Selected, available_history, changed_since, has_commit, is_test, select, working_tree
+from lint_selection import Language, Selected, available_history, has_commit, is_test, select, working_tree
+from linted_commit import LINTED_COMMIT, files_to_check
 
 # The released commits, from 0.1.0 on. In the files of the first, only new and changed lines are checked.
 RELEASES = ("4abaca2", "4b5ab4a", "fccbc90d", "bd6389c9", "025c11c5")
-# A commit of main on which .ci/run has passed. A source is still clean if all that it reads is the same as there.
-LINTED_COMMIT = "d57ef5a0"
-TIDY_SETTINGS = (".clang-tidy", "clang_tidy.py", "join_sources.py", "compile_commands.py")
 RECORDED_RELEASES = "tests/compatibility/releases/"
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -101,16 +99,6 @@ def run_shellcheck(files: Sequence[Selected]) -> bool:
                             for found in json.loads(output_of(command, (0, 1)))["comments"]))
 
 
-def files_to_check(tidy: Tidy, linted: str) -> list[Path]:
-    """Leaves out the selected files that were clean in the commit `linted`, if their results cannot have changed."""
-    changed = {ROOT / path for path in changed_since(ROOT, linted)}
-    if any(path.name in TIDY_SETTINGS for path in changed):
-        return list(tidy.selection)
-    files = [path for path in tidy.selection if tidy.source_for(path).files & changed]
-    say(f"{len(tidy.selection) - len(files)} C++ files and their headers are unchanged since they passed in {linted}")
-    return files
-
-
 def run_clang_tidy(files: Sequence[Selected], linted: str | None) -> bool:
     """Configures the preset tidy with the fuzzing harnesses and, if it is needed, the Python module."""
     require(PROGRAM)
@@ -136,7 +124,8 @@ def lint(selection: Sequence[Selected], linted: str | None) -> bool:
     python = written_in(Language.PYTHON)
     runs: list[tuple[Callable[[Sequence[Selected]], bool], list[Selected]]] = [
         (run_ruff, python), (run_mypy, [file for file in python if not is_test(file.path)]),
-        (run_shellcheck, written_in(Language.SHELL)), (partial(run_clang_tidy, linted=linted), written_in(Language.CPP))]
+        (run_shellcheck, written_in(Language.SHELL)),
+        (partial(run_clang_tidy, linted=linted), written_in(Language.CPP))]
     passed = True
     for run, files in runs:
         try:

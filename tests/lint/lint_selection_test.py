@@ -8,7 +8,8 @@ import tempfile
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "scripts/lib"))
-from lint_selection import Language, available_history, changed_since, has_commit, select
+from lint_selection import Language, available_history, has_commit, select
+from linted_commit import changed_since, changes_settings
 
 # Neither the user's settings nor the variables of a git hook may reach the temporary repositories.
 for name in [name for name in os.environ if name.startswith("GIT_")]:
@@ -145,6 +146,11 @@ class LintSelectionTest(unittest.TestCase):
         self.write({"edited.hpp": source("edited", includes=""), "untracked.hpp": ""})
         self.assertEqual(changed_since(self.root, linted),
                          {"moved.hpp", "to/moved.hpp", "reworded.hpp", "edited.hpp", "untracked.hpp"})
+
+    def test_other_checks_or_flags_void_a_linted_commit(self):
+        self.assertFalse(changes_settings({"src/a.hpp", "docs/a.md"}))
+        for path in (".clang-tidy", "tests/.clang-tidy", "cmake/layers.cmake", "scripts/lib/clang_tidy.py"):
+            self.assertTrue(changes_settings({"src/a.hpp", path}), path)
 
     def test_a_missing_commit_is_noticed(self):
         self.assertTrue(has_commit(self.root, self.commit({})))
