@@ -97,11 +97,12 @@ void Pace::step(std::uint32_t sweep, Side side, const std::function<void()>& wor
   const nanoseconds begin = clocks_.now();
   if (!training_began_) training_began_ = begin;
   const nanoseconds cpu_before = clocks_.cpu();
+  waited_ = {};
   work();
   const double cpu = seconds(clocks_.cpu() - cpu_before);
   const double from = seconds(begin - *training_began_);
   const double meant = with_pauses(emulation_, rank_, from, length(sweep, side, from, emulation_.pace * cpu));
-  const nanoseconds end = begin - behind_ + as_nanoseconds(meant);
+  const nanoseconds end = begin - behind_ + waited_ + as_nanoseconds(meant);
   const nanoseconds done = clocks_.now();
   if (end > done) clocks_.sleep_until(end);
   const nanoseconds now = clocks_.now();

@@ -33,6 +33,9 @@ class Pace {
 
   /// Does the work of a step and returns when its time is over. An exception of the work's passes at once.
   void step(std::uint32_t sweep, Side side, const std::function<void()>& work);
+  /// Call this from the work of a step that has waited for other workers. The step then lasts that much longer, and
+  /// the wait is neither an error nor made up for.
+  void add_wait(std::chrono::nanoseconds time) noexcept { waited_ += time; }
 
   /// Seconds that steps waited beyond their work.
   [[nodiscard]] double held_seconds() const noexcept { return held_; }
@@ -50,6 +53,7 @@ class Pace {
   Clocks clocks_;
   std::optional<std::chrono::nanoseconds> training_began_;
   std::chrono::nanoseconds behind_{0};  ///< what the last step was late by
+  std::chrono::nanoseconds waited_{0};  ///< In the present step.
   double held_ = 0.0;
   double late_ = 0.0;   ///< sum over steps, seconds
   double meant_ = 0.0;  ///< likewise

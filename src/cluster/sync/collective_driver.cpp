@@ -102,7 +102,9 @@ void RankDriver::exchange_for_lane(const std::function<OperationHandle(const Ope
   while (arrival.wait_for(kLookEvery) != std::future_status::ready) {
     if (has_failed_) throw WorkAbandoned();
   }
-  waited_seconds_ += std::chrono::duration<double>(Clock::now() - begin).count();
+  const auto waited = Clock::now() - begin;
+  waited_seconds_ += std::chrono::duration<double>(waited).count();
+  if (run_.watch.pace != nullptr) run_.watch.pace->add_wait(waited);
   awaits_peers_ = false;
 }
 

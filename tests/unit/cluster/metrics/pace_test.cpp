@@ -41,6 +41,18 @@ TEST_F(PaceTest, AStepLastsAMultipleOfItsCpuTime) {
   EXPECT_EQ(fast.error(), 0.0);
 }
 
+TEST_F(PaceTest, AWaitForOtherWorkersIsNoErrorAndDoesNotShortenTheNextStep) {
+  Pace fast = pace(0);
+  fast.step(1, Side::kItems, [&] {
+    now += milliseconds(110);
+    cpu += milliseconds(10);
+    fast.add_wait(milliseconds(100));
+  });
+  EXPECT_EQ(now, milliseconds(125));
+  EXPECT_EQ(step(fast, milliseconds(12), milliseconds(10)), milliseconds(25));
+  EXPECT_EQ(fast.error(), 0.0);
+}
+
 TEST_F(PaceTest, PausesHaveTheirLengthFillTheirShareAndDifferBetweenWorkers) {
   emulation.pause_seconds = 2.0;
   std::vector<std::vector<nanoseconds>> ends(2);
