@@ -112,9 +112,10 @@ class Training {
     double mean = 0.0;
     ValueRange values;
     bool was_stopped = false;
+    bool is_trained = true;  ///< Whether every row of the kept epoch has been trained.
     TrainingCourse course;
   };
-  [[nodiscard]] std::string encode_progress() const;
+  [[nodiscard]] std::string encode_progress(bool is_trained) const;
   /// Parses the output of `encode_progress`. Throws Error{kCorrupt} if it is malformed.
   [[nodiscard]] static Progress parse_progress(std::string_view bytes);
   [[nodiscard]] Standing recovery_status() const;

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <numeric>
+#include <ranges>
 #include <utility>
 
 #include "base/codec/record.hpp"
@@ -16,14 +17,17 @@ constexpr auto kRangeOrderCodec = make_codec<RangeOrder>([](auto& fields, auto& 
   fields.to_end(order.blocks);
 });
 
-/// Returns whether a worker was slow in only one of the two sweeps. The slowest worker is left out, because it does so
-/// few steps that its fixed costs distort the ratio.
+/// Returns whether a worker was slow in only one of the two sweeps. Stragglers are left out, because they do so few
+/// steps that their fixed costs distort the ratio.
 bool shows_disturbance(const ComputeTimes& times) {
+  constexpr double kStragglerFactor = 2.0;
   constexpr double kMostDeviation = 1.5;
-  std::vector<double> ratios = times.sweep_ratios;
-  if (ratios.size() < 2) return false;
-  ratios.erase(ratios.begin() + (std::ranges::max_element(times.seconds) - times.seconds.begin()));
-  return std::ranges::max(ratios) > kMostDeviation * std::ranges::min(ratios);
+  const double longest = kStragglerFactor * std::ranges::min(times.seconds);
+  std::vector<double> ratios;
+  for (const auto [seconds, ratio] : std::views::zip(times.seconds, times.sweep_ratios)) {
+    if (seconds <= longest) ratios.push_back(ratio);
+  }
+  return !ratios.empty() && std::ranges::max(ratios) > kMostDeviation * std::ranges::min(ratios);
 }
 
 }  // namespace

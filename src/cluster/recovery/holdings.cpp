@@ -10,6 +10,13 @@
 #include "train/row_store.hpp"
 
 namespace concerto {
+namespace {
+
+std::size_t floats_for(std::size_t bytes) {
+  return (bytes + sizeof(float) - 1) / sizeof(float);
+}
+
+}  // namespace
 
 std::vector<EpochBlock> blocks_of_owner(const ShardPlan& plan, Side side, Rank owner, std::uint32_t epoch) {
   const std::vector<Rank>& owners = plan.of(side).owners;
@@ -69,11 +76,12 @@ BlockParcel Holdings::save(std::vector<EpochBlock> blocks, const FactorTable& ta
 
 Payload Holdings::save_behind(std::vector<std::byte> message, std::span<const EpochBlock> blocks,
                               const FactorTable& table, std::span<const float> rates) {
-  const std::size_t first = (message.size() + sizeof(float) - 1) / sizeof(float);
+  const std::size_t head = message.size();
+  const std::size_t first = floats_for(head);
   message.resize((first + floats_of(blocks)) * sizeof(float));
   copy_blocks(blocks, table, rates, reinterpret_cast<float*>(message.data()) + first);
   Payload payload = std::make_shared<const std::vector<std::byte>>(std::move(message));
-  adopt(blocks, payload);
+  adopt(blocks, payload, head);
   return payload;
 }
 
@@ -138,10 +146,10 @@ void Holdings::put(const BlockParcel& parcel) {
   hold(parcel.blocks, {.first = parcel.values->data(), .values = parcel.values});
 }
 
-void Holdings::adopt(std::span<const EpochBlock> blocks, const Payload& message) {
-  const std::size_t bytes = floats_of(blocks) * sizeof(float);
-  CONCERTO_CHECK(message->size() >= bytes && message->size() % sizeof(float) == 0, "replicas have the wrong size");
-  hold(blocks, {.first = reinterpret_cast<const float*>(std::span(*message).last(bytes).data()), .message = message});
+void Holdings::adopt(std::span<const EpochBlock> blocks, const Payload& message, std::size_t head) {
+  const std::size_t first = floats_for(head);
+  CONCERTO_CHECK(message->size() == (first + floats_of(blocks)) * sizeof(float), "replicas have the wrong size");
+  hold(blocks, {.first = reinterpret_cast<const float*>(message->data()) + first, .message = message});
 }
 
 void Holdings::drop(const std::function<bool(const EpochBlock&)>& is_dropped) {

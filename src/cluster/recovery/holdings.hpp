@@ -62,8 +62,8 @@ class Holdings {
   /// Returns a buffer in which to receive `blocks`. Call `put` to store it once all data has arrived.
   [[nodiscard]] BlockParcel room_for(std::vector<EpochBlock> blocks);
   void put(const BlockParcel& parcel);
-  /// Stores `blocks` without copying them. They must be at the end of `message`, which consists of whole floats.
-  void adopt(std::span<const EpochBlock> blocks, const Payload& message);
+  /// Stores `blocks` without copying them. In `message`, they follow `head` bytes, padded to whole floats.
+  void adopt(std::span<const EpochBlock> blocks, const Payload& message, std::size_t head);
   /// Appends the rows that `blocks` have in `table` to `message`, and adopts the result, which it returns.
   Payload save_behind(std::vector<std::byte> message, std::span<const EpochBlock> blocks, const FactorTable& table,
                       std::span<const float> rates);

@@ -37,9 +37,9 @@ Standing Training::recovery_status() const {
           kept_.epoch, run_.is_home_apart};
 }
 
-std::string Training::encode_progress() const {
+std::string Training::encode_progress(bool is_trained) const {
   RecordEncoder fields;
-  fields(run_.objective.mean, values_.low, values_.high, was_stopped_);
+  fields(run_.objective.mean, values_.low, values_.high, was_stopped_, is_trained);
   if (kept_.epoch == 0) return fields.text();
   TrainingCourse course = course_;
   course.epoch = recovery_status().epoch;
@@ -52,7 +52,7 @@ std::string Training::encode_progress() const {
 Training::Progress Training::parse_progress(std::string_view bytes) {
   RecordDecoder fields(bytes);
   Progress progress;
-  fields(progress.mean, progress.values.low, progress.values.high, progress.was_stopped);
+  fields(progress.mean, progress.values.low, progress.values.high, progress.was_stopped, progress.is_trained);
   auto course = fields.is_at_end() ? TrainingCourse{} : parse_course(fields.rest_as_text());
   if (!fields.ok() || !course)
     throw Error(ErrorCode::kCorrupt, "cannot parse the epoch history received from another worker");

@@ -130,6 +130,7 @@ bool Deadlines::enter_sweep() {
 void Deadlines::set_rounds(std::vector<SweepRound> rounds) {
   CONCERTO_CHECK(rounds.front().kind == RoundKind::kTotals, "a relaxed sweep begins with the totals");
   rounds_ = std::move(rounds);
+  has_sums_ = has_sums_ || std::ranges::contains(rounds_, RoundKind::kPartialSums, &SweepRound::kind);
   quorum_at_.assign(rounds_.size(), std::nullopt);
   // The blocks that have waited longest go first.
   std::vector<std::pair<std::uint32_t, SweepRound>> rows;

@@ -154,6 +154,7 @@ class Deadlines {
   double speed_ = 1.0;  ///< This worker's speed relative to a quorum, up to 1.
   DeadlineFigures figures_;
   bool has_entered_ = false;
+  bool has_sums_ = false;  ///< Whether any sweep has had rounds of sums.
 
   // The present iteration.
   std::uint32_t epoch_ = 1;

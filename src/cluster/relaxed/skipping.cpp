@@ -114,10 +114,11 @@ Tally Deadlines::own_tally() const {
   constexpr double kLeastShare = 0.01;
   Tally tally{epochs_.progress(), work_of_iteration_ > 0.0 ? share(work_.back()) : 1.0,
               busy_seconds_ / std::max(kLeastShare, share(work_.front())), votes_, epochs_.is_last()};
-  // A pause rarely hits both sweeps, so the faster one tells the worker's lasting speed.
+  // A pause rarely hits both sweeps, so the faster one tells the worker's lasting speed. The sweeps cannot be
+  // compared if one has sums, because those that a worker may not skip do not count as work.
   const double first = seconds_before_sweep_ / work_before_sweep_;
   const double second = (busy_seconds_ - seconds_before_sweep_) / (work_.front() - work_before_sweep_);
-  if (std::isnormal(first) && std::isnormal(second)) {
+  if (!has_sums_ && std::isnormal(first) && std::isnormal(second)) {
     tally.seconds = work_of_iteration_ * std::min(first, second);
     tally.sweep_ratio = std::min(second / first, 1e6);
   }

@@ -115,7 +115,8 @@ class RotatingWay final : public ShardedWay {
 
   [[nodiscard]] MoveFacts facts() const override {
     // Passing the parts on, and sending the last ones to all workers, each take (ranks - 1) / ranks of the side.
-    const std::uint64_t all = run_.plan.of(circulating_).rows * row_floats_ * sizeof(float);
+    const std::size_t floats = is_relaxed() && rounds_rows() ? codec_.width(RowEncoding::kInt16) + 1 : row_floats_;
+    const std::uint64_t all = run_.plan.of(circulating_).rows * floats * sizeof(float);
     const Rank ranks = run_.sharding.ranks;
     return {"rotating",
             fmt::format("rotation of {0}: {1} strata of {2} parts, {3} floats a row with adaptive rate; all-gather of "
@@ -135,6 +136,7 @@ class RotatingWay final : public ShardedWay {
   };
 
   [[nodiscard]] bool is_relaxed() const noexcept { return run_.sharding.is_relaxed; }
+  [[nodiscard]] bool rounds_rows() const noexcept { return run_.sharding.sends_halves || run_.sharding.sends_changes; }
   /// At a relaxed level, one round precedes those of the rotation.
   [[nodiscard]] std::uint32_t turn_of(std::uint32_t round) const noexcept { return is_relaxed() ? round - 1 : round; }
   [[nodiscard]] std::uint32_t part_at(Rank rank, std::uint32_t round) const {
@@ -166,8 +168,7 @@ class RotatingWay final : public ShardedWay {
   /// base.
   [[nodiscard]] Piece publish_part(std::uint32_t part) {
     const std::vector<float> packed = read_part(part);
-    if (!run_.sharding.sends_halves && !run_.sharding.sends_changes)
-      return {make_payload(packed), RowEncoding::kExact, versions_[part]};
+    if (!rounds_rows()) return {make_payload(packed), RowEncoding::kExact, versions_[part]};
     Piece piece{make_payload(codec_.encode_with_rates(packed)), RowEncoding::kInt16, versions_[part]};
     install_part(part, piece);
     return piece;

@@ -214,6 +214,7 @@ void ShardedTrainer::Impl::recompute_mirrored(std::uint32_t epoch, std::span<con
 void ShardedTrainer::Impl::restore(const ShardedOptions& sharding, const RecoveryPlan& plan, Rank place,
                                    std::string_view progress) {
   Training::Progress parsed = Training::parse_progress(progress);
+  is_kept_epoch_trained_ = parsed.is_trained;
   take_share(sharding);
   if (run_.has_mirrors()) take_entries(run_.plan, sharding.rank);
   if (way_ == nullptr) way_ = make_way();
@@ -541,7 +542,7 @@ Standing ShardedTrainer::standing() const {
   return impl_->training_->recovery_status();
 }
 std::string ShardedTrainer::encode_progress() const {
-  return impl_->training_->encode_progress();
+  return impl_->training_->encode_progress(impl_->is_kept_epoch_trained_);
 }
 void ShardedTrainer::take_facts(std::string_view progress) {
   const Training::Progress parsed = Training::parse_progress(progress);

@@ -52,8 +52,9 @@ void ReceivedTallies::take(TrainingRun& run, std::span<const Piece> pieces) {
     fields.read_trusted(received.has_untrained_rows, part);
     received.part.assign_range(part);
     received.is_current = piece.is_current;
-    if (!fields.is_at_end())
-      run.holdings->adopt(blocks_of_owner(run.plan, run.sharding.home, piece.sender, piece.epoch), piece.payload);
+    if (fields.is_at_end()) continue;
+    run.holdings->adopt(blocks_of_owner(run.plan, run.sharding.home, piece.sender, piece.epoch), piece.payload,
+                        piece.bytes() - fields.rest().size());
   }
 }
 

@@ -21,6 +21,7 @@ const ComputeTimes disturbed_straggler{{1.0, 1.0, 1.0, 3.0}, {1.2, 3.0, 1.1, 1.2
 
 TEST(RangeBalancer, MovesBlocksAtOnceIfTheOtherWorkersAreSteady) {
   EXPECT_EQ(balancer_of_four().plan_rebalance(steady_straggler, 10), (std::vector<std::uint32_t>{12, 12, 12, 4}));
+  EXPECT_TRUE(balancer_of_four().plan_rebalance({{1.0, 1.0, 3.0, 3.1}, {1.2, 1.3, 4.0, 4.0}}, 10));
 }
 
 TEST(RangeBalancer, NeedsThreeSlowEpochsInARowAfterADisturbance) {

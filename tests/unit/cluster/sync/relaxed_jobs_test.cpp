@@ -185,5 +185,20 @@ TEST(RelaxedTraining, OffersNoEpochWithUntrainedRowsForSaving) {
   EXPECT_EQ(ranks[0].training->kept_epoch(), 2U);
 }
 
+TEST(RelaxedTraining, TellsAJoiningWorkerThatTheEpochHasUntrainedRows) {
+  const ElasticCase c = relaxed_case("Preconditioned", {.is_partitioned = true, .relaxed_rounds = 6}, 10);
+  ElasticRanks ranks(c, 3);
+  ranks[2].group.is_paused = [] {
+    std::this_thread::sleep_for(std::chrono::milliseconds(100));
+    return false;
+  };
+  ASSERT_EQ(ranks.train({.adjourns = true}), StrongTraining::Ending::kPaused);
+  ranks[2].group.is_paused = [] { return false; };
+  ranks.join(3);
+  ASSERT_EQ(ranks.train(cut_in_sweep(1, 0, 2)), StrongTraining::Ending::kInterrupted);
+  ASSERT_EQ(ranks[3].training->trainer().standing().epoch, 1U);
+  EXPECT_EQ(ranks[3].training->kept_epoch(), 0U);
+}
+
 }  // namespace
 }  // namespace concerto::test
