@@ -222,16 +222,23 @@ void MirroringWay::fill_mirrors(RowEncoding encoding) {
   if (!is_connected_) connect();
   if (std::exchange(is_connected_, true) && are_filled_) return;
   are_filled_ = false;
+  ShardedOptions strong = run_.sharding;
+  strong.is_relaxed = false;
   for (const Side side : kSides) {
     const RowStore& owners = run_.table(side).store;
     for (std::uint32_t tile = 0; has_wide_rows(side) && tile < wide_->tiles(); ++tile)
       wide_->write(tile, move_now(wide_->route(tile), owners).data());
     if (!run_.has_mirrors() || is_fetched() || !dealt(side).exchanges) continue;
-    for (const RowRoute& route : mirrors(side).routes()) {
+    const auto fill = [&](const RowRoute& route) {
       encoding == RowEncoding::kInt8
           ? fill_rounded(route, side)
           : copies_of(side).unpack_listed(move_now(route, owners).data(), route.received.rows());
-    }
+    };
+    // Each exchange waits for the network, so the many rounds of a relaxed level share as few as `strong` has.
+    const std::span<const RowRoute> routes = mirrors(side).routes();
+    const std::size_t together = std::max(1UZ, routes.size() / std::max(1U, strong.rounds_of(side)));
+    for (const std::span<const RowRoute> some : routes | std::views::chunk(together))
+      some.size() == 1 ? fill(some.front()) : fill(merge_routes(run_.backend, some));
   }
   are_filled_ = true;
   run_.last_mirrors = {};

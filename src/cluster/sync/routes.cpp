@@ -40,6 +40,27 @@ RowRoute make_route(const RowStore& source, const RowsByPeer& sent, const RowSto
   return route_from(source, std::move(rows), std::move(parts), destination, received);
 }
 
+RowRoute merge_routes(Backend& backend, std::span<const RowRoute> routes) {
+  const std::size_t peers = routes.front().shape.to.size();
+  RowsByPeer sent(peers);
+  std::vector<RowIndex> received;
+  std::vector<RowIndex> sizes(peers);
+  for (std::size_t peer = 0; peer < peers; ++peer) {
+    for (const RowRoute& route : routes) {
+      const RowRange to = route.shape.to[peer];
+      const RowRange from = route.shape.from[peer];
+      sent[peer].append_range(route.sent.host_rows().subspan(to.begin, to.size()));
+      received.append_range(route.received.host_rows().subspan(from.begin, from.size()));
+      sizes[peer] += from.size();
+    }
+  }
+  std::vector<RowRange> parts;
+  RowList joined(backend, join_lists(sent, parts));
+  return {std::move(joined),
+          RowList(backend, std::move(received)),
+          {std::move(parts), back_to_back(sizes), routes.front().shape.width}};
+}
+
 const DistinctRows& RowRoute::distinct_sent(Backend& backend) const {
   if (distinct) return *distinct;
   const std::span<const RowIndex> listed = sent.host_rows();

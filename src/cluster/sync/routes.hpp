@@ -35,6 +35,8 @@ struct RowRoute {
 /// `sent` has rows of `source`, and `received` rows of `destination`.
 [[nodiscard]] RowRoute make_route(const RowStore& source, const RowsByPeer& sent, const RowStore& destination,
                                   const RowsByPeer& received);
+/// Returns one route that moves the rows of all `routes`, of which there must be at least one.
+[[nodiscard]] RowRoute merge_routes(Backend& backend, std::span<const RowRoute> routes);
 /// Returns the route by which every worker gets `rows`, which ascend, at the beginning of `destination`. If that is
 /// `source` itself, they keep their numbers.
 [[nodiscard]] RowRoute route_to_all(const RowStore& source, const TableShards& shards, const ShardedOptions& sharding,

@@ -32,6 +32,18 @@ TEST_F(Routes, SendAListOnlyOnceIfNeighborsAskForTheSameRows) {
   EXPECT_EQ(route.shape.width, 5U);
 }
 
+TEST_F(Routes, MergeTheirRowsForEachWorker) {
+  std::vector<RowRoute> routes;
+  routes.push_back(make_route(source, {{1, 2}, {1, 2}, {}}, destination, {{4}, {}, {0}}));
+  routes.push_back(make_route(source, {{21}, {21}, {25}}, destination, {{3}, {2}, {1}}));
+  const RowRoute route = merge_routes(*backend, routes);
+  EXPECT_THAT(route.sent.rows(), ElementsAre(1, 2, 21, 25));
+  EXPECT_EQ(route.shape.to, (std::vector<RowRange>{{0, 3}, {0, 3}, {3, 4}}));
+  EXPECT_THAT(route.received.rows(), ElementsAre(4, 3, 2, 0, 1));
+  EXPECT_EQ(route.shape.from, (std::vector<RowRange>{{0, 2}, {2, 3}, {3, 5}}));
+  EXPECT_EQ(route.shape.width, 5U);
+}
+
 TEST_F(Routes, ToAllFillAnotherTableFromItsFirstRowOnAlsoWithTheOwnRows) {
   const RowRoute route = route_to_all(source, shards, {.rank = 1, .ranks = 3}, wanted, destination);
   EXPECT_THAT(route.sent.rows(), ElementsAre(2, 9, 25));
