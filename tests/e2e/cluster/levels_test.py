@@ -131,7 +131,8 @@ class LevelsTest(LaunchingTest):
         self.assertEqual(times, sorted(times))
 
     def test_a_table_may_have_a_level_of_its_own(self):
-        slow = ("emulation.pace=3", "emulation.slow_ranks=1", "emulation.slow_factor=6")
+        # A sweep of this data takes less than a millisecond, and a deadline leaves at least five.
+        slow = ("emulation.pace=3", "emulation.slow_ranks=1", "emulation.slow_factor=60")
         for options, most in ((("replication.items.level=strong", "replication.users.level=bounded",
                                 "replication.users.max_lag=0"), 0),
                               (("replication.items.level=bounded", "replication.items.max_lag=1",
