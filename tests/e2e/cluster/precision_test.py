@@ -13,7 +13,7 @@ import unittest
 from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM, SECONDS, children_of
 from long_runs import long_only, variants
-from mock_gpus import PRECONDITIONED, REPLICATED, SOFTMAX, SimulatedJobs
+from mock_gpus import PRECONDITIONED, REPLICATED, SOFTMAX, SimulatedJobs, is_rank
 
 CONFIG = """
 data = {train = "text/train.txt"}
@@ -171,16 +171,20 @@ class GpuPrecisionTest(SimulatedJobs):
     @long_only
     def test_gpus_that_miss_deadlines_reach_the_loss_of_strong(self):
         self.make_data()
-        usual = (*PRECONDITIONED, *self.make_features(), "solver.epochs=6", "compute.threads=1")
-        expected = self.train(2, *usual)[1]
-        for precision in ("int16", "int8"):
-            with self.subTest(precision):
+        # With side features, only a replicated job leaves a silent worker behind.
+        features = (*self.make_features(), *REPLICATED)
+        for precision, more in (("int16", ()), ("int8", ()), ("int16", features), ("int8", features)):
+            with self.subTest(precision=precision, more=more):
+                # The job must still be training when the signal arrives.
+                usual = (*PRECONDITIONED, *more, "solver.epochs=20", "compute.threads=1")
+                expected = self.train(2, *usual)[1]
                 settings = (*usual, "replication.level=eventual", f"replication.precision={precision}",
                             "cluster.dead_after_ms=600000")
                 arguments, environment = self.job(2, settings, "late", ())
                 job = self.start(*arguments, environment=environment)
                 self.await_words(job, "epoch 1/")
-                paused = children_of(job.pid)[-1]
+                (launcher,) = children_of(job.pid)
+                (paused,) = [worker for worker in children_of(launcher) if is_rank(worker, 1)]
                 os.kill(paused, signal.SIGSTOP)
                 time.sleep(3)
                 os.kill(paused, signal.SIGCONT)
