@@ -170,30 +170,30 @@ TEST(RelaxedTraining, LeavesASoleSurvivorTheEpochsThatEndedWithoutABarrier) {
   EXPECT_LT(WholeModel(*c.data, result).loss(c.options.objective), 1.03 * at_level_strong(c, 2).final_loss.value());
 }
 
-TEST(RelaxedTraining, OffersNoEpochWithUntrainedRowsForSaving) {
-  const ElasticCase c = relaxed_case("Preconditioned", {.is_partitioned = true, .relaxed_rounds = 6}, 10);
-  ElasticRanks ranks(c, 3);
-  ranks[2].group.is_paused = [] {
-    std::this_thread::sleep_for(std::chrono::milliseconds(100));
-    return false;
-  };
-  ASSERT_EQ(ranks.train({.adjourns = true}), StrongTraining::Ending::kPaused);
-  ASSERT_EQ(ranks[0].training->trainer().epochs().size(), 1U);
+/// A job that has paused after its first epoch, in which a slow worker skipped rows.
+class UntrainedRows : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    ranks[2].group.is_paused = [] {
+      std::this_thread::sleep_for(std::chrono::milliseconds(100));
+      return false;
+    };
+    ASSERT_EQ(ranks.train({.adjourns = true}), StrongTraining::Ending::kPaused);
+    ASSERT_EQ(ranks[0].training->trainer().epochs().size(), 1U);
+    ranks[2].group.is_paused = [] { return false; };
+  }
+
+  ElasticCase c = relaxed_case("Preconditioned", {.is_partitioned = true, .relaxed_rounds = 6}, 10);
+  ElasticRanks ranks{c, 3};
+};
+
+TEST_F(UntrainedRows, AreNotOfferedForSaving) {
   EXPECT_EQ(ranks[0].training->kept_epoch(), 0U);
-  ranks[2].group.is_paused = [] { return false; };
   ASSERT_EQ(ranks.train({.adjourns = true}), StrongTraining::Ending::kPaused);
   EXPECT_EQ(ranks[0].training->kept_epoch(), 2U);
 }
 
-TEST(RelaxedTraining, TellsAJoiningWorkerThatTheEpochHasUntrainedRows) {
-  const ElasticCase c = relaxed_case("Preconditioned", {.is_partitioned = true, .relaxed_rounds = 6}, 10);
-  ElasticRanks ranks(c, 3);
-  ranks[2].group.is_paused = [] {
-    std::this_thread::sleep_for(std::chrono::milliseconds(100));
-    return false;
-  };
-  ASSERT_EQ(ranks.train({.adjourns = true}), StrongTraining::Ending::kPaused);
-  ranks[2].group.is_paused = [] { return false; };
+TEST_F(UntrainedRows, AreNotOfferedByAWorkerThatJoins) {
   ranks.join(3);
   ASSERT_EQ(ranks.train(cut_in_sweep(1, 0, 2)), StrongTraining::Ending::kInterrupted);
   ASSERT_EQ(ranks[3].training->trainer().standing().epoch, 1U);
