@@ -90,10 +90,17 @@ struct Replica::Copy {
   std::vector<CachedUnit> items{};   ///< The item factors, with one element for each of `JobLayout::units`.
   std::uint64_t survey = 0;
   /// The start of the last poll of the workers in which every block had an owner.
-  ReadClock::time_point last_full_survey{};
+  std::optional<ReadClock::time_point> last_full_survey{};
 
   [[nodiscard]] const BlockOwner& owner_of_unit(std::size_t unit) const { return claims[layout->units[unit].block]; }
   [[nodiscard]] bool has_owner(std::uint32_t block) const { return claims[block].survey == survey; }
+  [[nodiscard]] bool has_all_owners() const {
+    return std::ranges::all_of(claims, [this](const BlockOwner& claim) { return claim.survey == survey; });
+  }
+  [[nodiscard]] bool is_complete() const {
+    return last_full_survey &&
+           std::ranges::all_of(items, [](const CachedUnit& held) { return held.segment != nullptr; });
+  }
 };
 
 /// The user rows that a query reads, and the indices in `JobLayout::units` of the items that it reads.
@@ -220,8 +227,7 @@ void Replica::poll_block_versions(Deadline deadline) {
         next.claims[block] = {questions[k].rank, stamp, number};
     }
   }
-  if (std::ranges::all_of(next.claims, [number](const Copy::BlockOwner& claim) { return claim.survey == number; }))
-    next.last_full_survey = began;
+  if (next.has_all_owners()) next.last_full_survey = began;
   newest_ = std::make_shared<const Copy>(std::move(next));
 }
 
@@ -268,7 +274,7 @@ std::shared_ptr<const Replica::Copy> Replica::sync_items(const Query& query, Dea
     has_all = fetch_units(next, stale, deadline) && has_all;
     newest_ = std::make_shared<const Copy>(std::move(next));
   }
-  if (std::ranges::all_of(newest_->items, [](const Copy::CachedUnit& held) { return held.segment != nullptr; })) {
+  if (newest_->is_complete()) {
     const std::scoped_lock lock(mutex_);
     ready_ = newest_;
   }
@@ -277,7 +283,7 @@ std::shared_ptr<const Replica::Copy> Replica::sync_items(const Query& query, Dea
 }
 
 void Replica::refresh(Deadline deadline) {
-  (void)sync_items({.level = {ReadLevel::Kind::kStrong}}, deadline);
+  if (!sync_items({.level = {ReadLevel::Kind::kStrong}}, deadline)->has_all_owners()) throw factors_unavailable();
 }
 
 void Replica::poll_owners(Deadline deadline) {
@@ -335,7 +341,8 @@ Reading Replica::make_reading(std::shared_ptr<const Copy> copy, const RequiredRo
   counts_.misses += users.wanted.size();
   counts_.hits += needs.users.size() - users.wanted.size();
   if (users.held.size() < needs.users.size()) throw factors_unavailable();
-  Reading reading{nullptr, "", 0, std::chrono::duration<double>(ReadClock::now() - copy->last_full_survey).count()};
+  const ReadClock::time_point now = ReadClock::now();
+  Reading reading{nullptr, "", 0, std::chrono::duration<double>(now - copy->last_full_survey.value_or(now)).count()};
   std::optional<std::uint32_t> oldest;
   const auto count = [&](const BlockStamp& held, const Copy::BlockOwner& claim) {
     oldest = std::min(oldest.value_or(held.epoch), held.epoch);

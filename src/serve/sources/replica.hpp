@@ -117,7 +117,7 @@ class Replica {
   std::optional<Deadline> retry_rules_at_;
   mutable std::mutex mutex_;
   std::string rules_error_;
-  std::shared_ptr<const Copy> ready_;  ///< The latest copy that has all items.
+  std::shared_ptr<const Copy> ready_;  ///< The latest copy that has all items, and has known the owners of all blocks.
 };
 
 }  // namespace concerto::serve

@@ -130,5 +130,22 @@ TEST(Replica, EveryAnswerKeepsItsLevelAndAllAreGivenOnceOwnersAnswer) {
   for (const int count : answered) EXPECT_GT(count, 1'000);
 }
 
+TEST(Replica, IsNotReadyUntilTheOwnersOfAllUsersHaveAnswered) {
+  SimulatedRanks job(1);
+  job.is_calm = true;
+  job.owners = {0, kRanksOfJob, 0, 0};  // The second block of users has no owner yet.
+  Replica replica(job, {});
+  const Deadline deadline = Deadline::clock::now() + std::chrono::hours(1);
+  EXPECT_THROW(replica.refresh(deadline), Refusal);
+  EXPECT_EQ(replica.status().version, "");
+
+  job.owners[1] = 1;
+  replica.refresh(deadline);
+  EXPECT_EQ(replica.status().version, "epoch-0");
+  Query query{Query::Kind::kFactors};
+  query.users.push_back(job.description.model.user_ids.text(kRowsOfTable - 1));
+  EXPECT_EQ(replica.read(query, deadline).version, "epoch-0");
+}
+
 }  // namespace
 }  // namespace concerto::serve
