@@ -122,8 +122,8 @@ bool Deadlines::enter_sweep() {
   work_before_sweep_ = work_.front();
   rounds_.clear();
   tallies_.clear();
-  sent_ = completed_ = 0;
-  rows_done_ = 0.0;
+  begun_ = sent_ = completed_ = 0;
+  rows_done_ = work_of_rows_ = 0.0;
   return is_new;
 }
 
@@ -144,6 +144,7 @@ void Deadlines::set_rounds(std::vector<SweepRound> rounds) {
     if (round.kind != RoundKind::kRows) continue;
     round.block = next->second.block;
     round.work = next++->second.work;
+    work_of_rows_ += round.work;
   }
   for (Peer& peer : peers_) {
     peer.is_absent = peer.is_absent && !peer.has_returned && may_leave_behind(peer);

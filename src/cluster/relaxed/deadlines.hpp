@@ -34,6 +34,8 @@ struct DeadlineOptions {
   bool stops_by_loss = false;
   /// Up to so many bytes of narrow rows are installed only when the sweep that reads them opens, or before a barrier.
   std::uint64_t postponed_bytes = 0;
+  /// Steps of rows begin together while their predicted work is at most this. See `Deadlines::can_join`.
+  double joined_work = 0.0;
 };
 
 /// What a worker has measured.
@@ -66,7 +68,10 @@ class Deadlines {
   void set_rounds(std::vector<SweepRound> rounds);
   /// Returns how the step of a round is to be done, or nullopt if it must wait for the sentinel.
   [[nodiscard]] std::optional<StepOrder> begin_step(std::uint32_t index);
-  /// Queues the pieces of the step that was begun last. `pieces` is by worker, or empty if the step made none.
+  /// Returns whether the next step may begin now, together with the one that was begun last.
+  [[nodiscard]] bool can_join() const;
+  [[nodiscard]] std::uint32_t begun_steps() const noexcept { return begun_; }
+  /// Queues the pieces of the oldest step that has not ended. `pieces` is by worker, or empty if the step made none.
   void end_step(std::vector<Piece> pieces);
   /// If the oldest round that waits for pieces need wait no longer, returns its number and what it must install.
   [[nodiscard]] std::optional<std::pair<std::uint32_t, std::vector<Piece>>> complete_round();
@@ -173,6 +178,7 @@ class Deadlines {
   std::uint32_t sweep_ = 0;
   std::vector<SweepRound> rounds_;
   std::vector<std::optional<double>> quorum_at_;  ///< By round, the time when half of the workers had finished it.
+  std::uint32_t begun_ = 0;  ///< The number of rounds whose steps have begun.
   std::uint32_t sent_ = 0;                        ///< The number of rounds whose steps have ended.
   std::uint32_t completed_ = 0;
   bool is_overtaken_ = false;  ///< Whether some worker has ended the sweep without this one.
@@ -182,6 +188,8 @@ class Deadlines {
   bool votes_ = false;
   double solving_since_ = 0.0;
   double rows_done_ = 0.0;
+  double work_of_rows_ = 0.0;    ///< That of all rounds of rows.
+  double work_under_way_ = 0.0;  ///< That of the steps that were begun together.
   std::optional<double> waiting_since_;
 };
 

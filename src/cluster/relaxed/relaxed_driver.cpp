@@ -1,5 +1,7 @@
 // Performs the steps and installations of the relaxed levels, and reads the peers' messages.
+#include <algorithm>
 #include <memory>
+#include <ranges>
 #include <utility>
 #include <vector>
 
@@ -8,38 +10,46 @@
 
 namespace concerto {
 
-void RankDriver::run_relaxed_step(const RunStep& e) {
-  const auto pieces = std::make_shared<std::vector<Piece>>();
-  compute(
-      [this, e, pieces] {
-        if (!sit_out_pause()) return;
-        const auto step = [&] {
-          *pieces = trainer_.make_pieces(e.step, e.order.value(), run_.successors.value_or(std::vector<Rank>()));
-        };
-        // As at the level strong, an emulation does not stretch the measuring of an epoch.
-        trainer_.is_tally(e.step) ? step() : run_.watch.paced(iteration_, e.step.side, step);
-        if (!e.order.value().skips) log(trainer_.changed_rows(e.step));
-      },
-      [this, step = e.step, pieces] { node_.step_finished(step, std::move(*pieces)); });
+/// The node lists its installations before its steps. They share one task, so that the lane is woken only once.
+void RankDriver::begin_relaxed_turn() {
+  if (turn_.installs.empty() && turn_.steps.empty()) return;
+  const auto turn = std::make_shared<RelaxedTurn>(std::exchange(turn_, {}));
+  std::ranges::for_each(turn->installs, [this](const InstallRows& e) { compare_speeds(e); });
+  compute([this, turn] { compute_turn(*turn); }, [this, turn] { end_turn(*turn); });
 }
 
-void RankDriver::install_pieces(const InstallRows& e) {
-  compare_speeds(e);
-  const auto drift = std::make_shared<double>(0.0);
-  compute(
-      [this, e, drift] {
-        run_.watch.paced(iteration_, e.step.side, [&] { *drift = trainer_.take_pieces(e.step, e.pieces.value()); });
-      },
-      [this, step = e.step, drift] {
-        RelaxedMeter& meter = *run_.relaxed.meter;
-        meter.record_drift(*drift);
-        meter.record_figures(node_.deadlines()->take_figures());
-        if (*drift > run_.relaxed.max_drift.value_or(*drift)) {
-          meter.begin_synchronization(*drift);
-          node_.deadlines()->epochs().call_barrier();
-        }
-        node_.rows_installed(step);
-      });
+void RankDriver::compute_turn(RelaxedTurn& turn) {
+  if (!turn.steps.empty() && !sit_out_pause()) return;
+  const auto run_steps = [&] {
+    for (const RunStep& e : turn.steps)
+      turn.pieces.push_back(trainer_.make_pieces(e.step, e.order.value(), run_.successors.value_or(std::vector<Rank>())));
+  };
+  // As at the level strong, an emulation does not stretch the measuring of an epoch.
+  const bool is_tally = !turn.steps.empty() && trainer_.is_tally(turn.steps.front().step);
+  const StepId first = turn.installs.empty() ? turn.steps.front().step : turn.installs.front().step;
+  run_.watch.paced(iteration_, first.side, [&] {
+    for (InstallRows& e : turn.installs)
+      turn.drifts.push_back(trainer_.take_pieces(e.step, std::exchange(e.pieces, {}).value()));
+    if (!is_tally) run_steps();
+  });
+  if (is_tally) run_steps();
+  for (const RunStep& e : turn.steps) {
+    if (!e.order.value().skips) log(trainer_.changed_rows(e.step));
+  }
+}
+
+void RankDriver::end_turn(RelaxedTurn& turn) {
+  RelaxedMeter& meter = *run_.relaxed.meter;
+  for (const auto& [e, drift] : std::views::zip(turn.installs, turn.drifts)) {
+    meter.record_drift(drift);
+    meter.record_figures(node_.deadlines()->take_figures());
+    if (drift > run_.relaxed.max_drift.value_or(drift)) {
+      meter.begin_synchronization(drift);
+      node_.deadlines()->epochs().call_barrier();
+    }
+    node_.rows_installed(e.step);
+  }
+  for (auto&& [e, pieces] : std::views::zip(turn.steps, turn.pieces)) node_.step_finished(e.step, std::move(pieces));
 }
 
 void RankDriver::compare_speeds(const InstallRows& e) {

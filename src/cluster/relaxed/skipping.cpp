@@ -58,6 +58,20 @@ bool Deadlines::can_afford_sums(const SweepRound& round) {
   return credit >= 1.0;
 }
 
+/// Each turn of the compute lane costs about as much as solving a few thousand interactions, so short steps of rows
+/// share one. A worker that is behind half of the others begins its steps one by one, because it may have to skip some.
+bool Deadlines::can_join() const {
+  constexpr double kMostOfSweep = 0.28;
+  if (is_waited_for(begun_ - 1) || options_.sentinel_seconds > 0.0) return false;
+  const SweepRound& next = rounds_[begun_];
+  const bool is_forced = must_do(slot_of(next));
+  if (is_overtaken_ || (is_late(begun_) && !is_forced) || work_under_way_ == 0.0) return true;
+  const bool has_deadline = !is_forced || !is_full_iteration();
+  if (has_deadline && quorum_at_[begun_]) return false;
+  const double share = has_deadline ? std::min(kMostOfSweep, speed_) : kMostOfSweep;
+  return work_under_way_ + next.work <= std::min(options_.joined_work, share * work_of_rows_);
+}
+
 std::optional<StepOrder> Deadlines::begin_step(std::uint32_t index) {
   const SweepRound& round = rounds_[index];
   const PieceSlot slot = slot_of(round);
@@ -73,6 +87,8 @@ std::optional<StepOrder> Deadlines::begin_step(std::uint32_t index) {
   }
   is_holding_ = false;
   skips_step_ = skips;
+  if (begun_++ == sent_) work_under_way_ = 0.0;
+  if (!skips) work_under_way_ += round.work;
   has_skipped_ = has_skipped_ || (skips && round.work > 0.0);
   if (skips && iteration() == 0) untrained_.insert(slot);
   const bool is_untrained = round.kind == RoundKind::kTally ? !untrained_.empty() : untrained_.contains(slot);
@@ -128,10 +144,9 @@ Tally Deadlines::own_tally() const {
 /// A sweep with sums says little, because its rows may be few.
 void Deadlines::measure_speed() {
   if (came_late_ || is_overtaken_ || std::ranges::contains(rounds_, RoundKind::kPartialSums, &SweepRound::kind)) return;
-  double all = 0.0;
-  for (const SweepRound& round : rounds_) all += round.work;
   const double of_quorum = quorum_at_[sent_].value_or(now_) - solving_since_ + kLeastGraceSeconds;
-  speed_ = all > 0.0 ? std::clamp(rows_done_ / all * of_quorum / (now_ - solving_since_ + 1e-9), 0.0, 1.0) : 1.0;
+  const double in_time = rows_done_ * of_quorum / (now_ - solving_since_ + 1e-9);
+  speed_ = work_of_rows_ > 0.0 ? std::clamp(in_time / work_of_rows_, 0.0, 1.0) : 1.0;
 }
 
 void Deadlines::end_step(std::vector<Piece> pieces) {

@@ -301,6 +301,7 @@ void RankDriver::look_at_exchanges() {
 void RankDriver::perform_effects() {
   for (auto effects = node_.take_effects(); !effects.empty(); effects = node_.take_effects()) {
     for (const Effect& effect : effects) std::visit([this](const auto& e) { perform(e); }, effect);
+    begin_relaxed_turn();
   }
   if (mail_) mail_->flush();
 }

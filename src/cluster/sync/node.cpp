@@ -84,11 +84,12 @@ void Node::apply_deadlines() {
     sweep_.rows_exchanged({epoch_, side_, complete->first}, scheduled_);
     pass_on(std::move(complete->second));
   }
+  if (next_step_ && next_step_->round < deadlines.begun_steps()) next_step_.reset();  // It has joined an earlier one.
   if (!next_step_) return;
-  const StepId step = *next_step_;
-  if (std::optional<StepOrder> order = deadlines.begin_step(step.round)) {
+  for (StepId step = *next_step_; std::optional<StepOrder> order = deadlines.begin_step(step.round); ++step.round) {
     next_step_.reset();
     out_.push(RunStep{step, std::move(order)});
+    if (!deadlines.can_join()) break;
   }
 }
 

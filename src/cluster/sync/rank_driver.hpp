@@ -40,6 +40,13 @@ class RankDriver {
     OperationHandle handle;
     std::function<void()> done;
   };
+  /// What the compute lane does in one go at a relaxed level, and the results.
+  struct RelaxedTurn {
+    std::vector<InstallRows> installs;
+    std::vector<RunStep> steps;
+    std::vector<double> drifts;              ///< By installation.
+    std::vector<std::vector<Piece>> pieces;  ///< By step.
+  };
 
   [[nodiscard]] Tick now() const { return std::chrono::duration_cast<Tick>(Clock::now() - origin_); }
   [[nodiscard]] std::function<bool()> link_check() const {
@@ -52,8 +59,9 @@ class RankDriver {
   void loop();
   void look_at_exchanges();
   void read_mail();
-  void run_relaxed_step(const RunStep& e);
-  void install_pieces(const InstallRows& e);
+  void begin_relaxed_turn();
+  void compute_turn(RelaxedTurn& turn);
+  void end_turn(RelaxedTurn& turn);
   void compare_speeds(const InstallRows& e);
   [[nodiscard]] bool is_asked_to_adjourn() const { return wants_rebalancing_ || run_.group.is_superseded(); }
   [[nodiscard]] std::uint64_t bytes_sent() const {
@@ -87,7 +95,7 @@ class RankDriver {
   void perform(const BeginSweep& e);
   void perform(const SendMessage& e) { mail_.value().queue(e); }
   void perform(const RunStep& e) {
-    if (e.order) return run_relaxed_step(e);
+    if (e.order) return turn_.steps.push_back(e);
     compute(
         [this, e] {
           if (!sit_out_pause()) return;
@@ -97,7 +105,7 @@ class RankDriver {
         [this, e] { node_.step_finished(e.step); });
   }
   void perform(const InstallRows& e) {
-    if (e.pieces) return install_pieces(e);
+    if (e.pieces) return turn_.installs.push_back(e);
     compute([this, e] { run_.watch.paced(e.step.epoch, e.step.side, [&] { trainer_.install(e.step); }); },
             [this, e] {
               std::erase(uninstalled_, e.step);
@@ -156,6 +164,7 @@ class RankDriver {
   Doorbell bell_{events_};
   Node node_;
   std::optional<PeerMail> mail_;  ///< At a relaxed level.
+  RelaxedTurn turn_;              ///< It is being collected from the node's effects.
   bool has_broken_link_ = false;
   std::uint32_t iteration_ = 0;  ///< Of the present sweep. Only the compute lane uses it.
   std::atomic<bool> wants_rebalancing_ = false;

@@ -47,7 +47,8 @@ class SweepSchedule {
  public:
   SweepSchedule() = default;
   /// Appends the first steps to `out`, as every event appends what has become possible. A sole worker exchanges
-  /// nothing. At a relaxed level, a step begins only when the one before has ended, because it may be skipped by then.
+  /// nothing. At a relaxed level, a step is listed only when the one before has ended, because it may be skipped by
+  /// then. The caller may run steps of rows before they are listed.
   SweepSchedule(std::uint32_t epoch, Side side, std::vector<SweepRound> rounds, Rank workers, EffectList& out,
                 bool is_relaxed = false);
 

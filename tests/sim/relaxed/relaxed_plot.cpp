@@ -44,7 +44,7 @@ class RelaxedPlotDrawer {
     node.has_two_sweeps = !one_in(4);
     if (!node.has_two_sweeps) plot_.rotation = Rotation{node.ranks, 1 + below(2), random_(), true};
     for (SweepOutline& sweep : plot_.sweeps) {
-      sweep = {.has_samples = one_in(4), .row_rounds = 1 + below(4), .is_relaxed = true};
+      sweep = {.has_samples = one_in(4), .row_rounds = 1 + below(one_in(3) ? 12 : 4), .is_relaxed = true};
     }
     plot_.sweeps.at(std::to_underlying(Side::kUsers)).has_tally = true;
     SweepOutline& with_wide_rows = plot_.sweeps.at(below(2));
@@ -61,6 +61,7 @@ class RelaxedPlotDrawer {
     deadlines.waits_for_all = one_in(16);
     deadlines.stops_by_loss = one_in(2);
     deadlines.postponed_bytes = one_in(3) ? 0 : std::uint64_t{1024} << below(12);
+    deadlines.joined_work = below(4);
     plot_.evaluates_every = one_in(4) ? 1 + below(5) : 0;
   }
 
