@@ -41,6 +41,7 @@ struct StepOrder {
   bool skips = false;
   bool votes = false;     ///< Whether a tally votes for a barrier, at which the epoch is measured instead.
   bool is_first = false;  ///< Whether this is the first iteration since the workers connected.
+  bool is_last = false;   ///< Whether it is the last. That may become known only in its opening round.
   /// Whether the rows of the step have been skipped in every iteration before. For a tally, whether any still have.
   bool is_untrained = false;
   std::uint64_t version = 0;   ///< It grows with the position of the round.

@@ -120,6 +120,12 @@ void Training::begin_relaxed_sweep(std::uint32_t epoch, Side side, bool begins_i
   open_sweep(epoch, side);
 }
 
+void Training::make_iteration_last(Side side) {
+  if (std::exchange(run_.options.epochs, run_.epoch) == run_.epoch) return;
+  run_.swept_loss = {};
+  run_.momentum = run_.options.accelerate ? run_.solver()->scheduled_momentum(run_.epoch, side) : 0.0;
+}
+
 void Training::begin_iteration(std::uint32_t epoch) {
   if (!run_.sharding.is_relaxed || epoch != run_.epoch) epoch_begin_ = Clock::now();
   if (is_state_deferred_ && start_) publish_deferred_state();

@@ -58,6 +58,8 @@ class Training {
   /// The same at a relaxed level. An epoch can then take several iterations, and a late worker can miss the first sweep
   /// of one. The workers agree on which iteration is the last.
   void begin_relaxed_sweep(std::uint32_t epoch, Side side, bool begins_iteration, bool is_last);
+  /// Has the effect of `is_last` on a sweep that has begun without it. Call this before any row is solved.
+  void make_iteration_last(Side side);
   /// Returns whether an epoch is evaluated or scored, which takes all workers.
   [[nodiscard]] bool is_measured_together(std::uint32_t epoch) const;
   /// Computes this worker's part of the loss if the algorithm needs it, and nothing that takes other workers.

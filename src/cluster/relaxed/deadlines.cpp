@@ -260,7 +260,16 @@ bool Deadlines::awaits_pieces(std::uint32_t round) {
   return awaits;
 }
 
+/// Workers that saw different tallies can disagree on which iteration is the last, and would have to repeat it. The
+/// opening round tells each worker what the others think, before it has solved anything.
+void Deadlines::agree_on_closing() {
+  if (completed_ > 0 || side() != Side::kItems || is_overtaken_ || !epochs_.follow_closing()) return;
+  for (Peer& peer : peers_) peer.is_absent = false;
+  is_whole_ = true;
+}
+
 std::optional<std::pair<std::uint32_t, std::vector<Piece>>> Deadlines::complete_round() {
+  agree_on_closing();
   if (completed_ == sent_ || awaits_pieces(completed_)) return std::nullopt;
   const std::uint32_t round = completed_++;
   for (Peer& peer : peers_) {

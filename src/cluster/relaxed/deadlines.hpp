@@ -142,6 +142,7 @@ class Deadlines {
   [[nodiscard]] Tally own_tally() const;
   void measure_speed();
 
+  void agree_on_closing();
   [[nodiscard]] bool awaits_pieces(std::uint32_t round);
   [[nodiscard]] std::vector<Piece> take_pieces(std::uint32_t round);
   [[nodiscard]] std::vector<Piece> postpone_rows(std::uint32_t round, std::vector<Piece> taken);

@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <utility>
 
 #include "cluster/relaxed/piece.hpp"
 
@@ -28,6 +29,8 @@ class EpochCounter {
   void close() noexcept;
   void hear(const PeerStatus& status) noexcept;
   void begin_iteration() noexcept;
+  /// Makes the present iteration the last if that has been asked for since it began. Returns whether it did.
+  [[nodiscard]] bool follow_closing() noexcept { return is_closing_ && !std::exchange(is_last_, true); }
   /// `tallies` has an element for each worker, which is empty if its tally has missed the deadline. If `counts` is
   /// false, the iteration is no progress. Returns whether it has completed an epoch at a barrier.
   [[nodiscard]] bool end_iteration(std::span<const std::optional<Tally>> tallies, bool counts);

@@ -113,6 +113,7 @@ std::optional<StepOrder> Deadlines::begin_step(std::uint32_t index) {
                   .skips = skips,
                   .votes = votes_,
                   .is_first = iteration() == 0,
+                  .is_last = epochs_.is_last(),
                   .is_untrained = is_untrained};
   order.version = version_of({sweep_, index});
   for (const Peer& peer : peers_) {

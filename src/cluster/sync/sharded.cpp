@@ -411,6 +411,7 @@ void ShardedTrainer::install(const StepId& step) {
 std::vector<Piece> ShardedTrainer::make_pieces(const StepId& step, const StepOrder& order,
                                                std::span<const Rank> successors) {
   impl_->run_.advance(1);
+  if (order.is_last) impl_->training_->make_iteration_last(step.side);
   return impl_->timed([&] {
     return impl_->is_tally(step) ? impl_->make_tally(step.epoch, order, successors)
                                  : impl_->way_->make_pieces(step, order);

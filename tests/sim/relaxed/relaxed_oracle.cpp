@@ -28,6 +28,16 @@ void RelaxedOracle::step_begins(const WorkerSweep& sweep, const RunStep& step) {
   if (!step.order.value().skips) workers_[sweep.rank].done[slot] = sweep.iteration + 1;
 }
 
+void RelaxedOracle::check_last_iteration(const WorkerSweep& sweep, const RunStep& step) {
+  if (step.order.value().is_last == sweep.is_last) return;
+  const auto is_opening = [](const SweepRound& round) {
+    return round.kind == RoundKind::kTotals || round.kind == RoundKind::kSamples;
+  };
+  promise(!sweep.is_last && sweep.side == Side::kItems &&
+              std::ranges::all_of(std::span(sweep.rounds).first(step.step.round), is_opening),
+          "an iteration becomes the last after some of it was trained");
+}
+
 void RelaxedOracle::deadline_missed(const WorkerSweep& sweep, bool skips_rows) {
   promise(plot_.theme != RelaxedPlot::Theme::kCalm, "a deadline is missed although all workers are equally fast");
   const bool may_skip_first =

@@ -18,6 +18,7 @@ class RelaxedOracle {
   explicit RelaxedOracle(const RelaxedPlot& plot);
 
   void step_begins(const WorkerSweep& sweep, const RunStep& step);
+  static void check_last_iteration(const WorkerSweep& sweep, const RunStep& step);
   void step_finished(const WorkerSweep& sweep, const RunStep& step);
   void piece_arrived(Rank from, Rank to, RoundPosition round);
   /// `furthest` is the highest sweep that any worker has entered.

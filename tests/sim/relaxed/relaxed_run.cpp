@@ -209,8 +209,10 @@ void RelaxedRun::begin_sweep(Rank r, const BeginSweep& effect) {
 }
 
 void RelaxedRun::run_step(Rank r, const RunStep& effect) {
-  const WorkerSweep& sweep = workers_[r].sweep;
+  WorkerSweep& sweep = workers_[r].sweep;
   const StepOrder& order = effect.order.value();
+  oracle_.check_last_iteration(sweep, effect);
+  sweep.is_last = order.is_last;
   const SweepRound& round = sweep.rounds[effect.step.round];
   note(r, "{} round {} (kind {}, block {}), {} absent{}", order.skips ? "skips" : "does", effect.step.round,
        std::to_underlying(round.kind), order.block, std::ranges::count(order.absent, true),
