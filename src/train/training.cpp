@@ -204,6 +204,7 @@ void Training::measure(std::uint32_t epoch, MeasurePlan plan, bool stop, StateWi
   record_.ranked_one_in = plan.test_one_in;
   if (plan.has_digests) strategy_->compare_mirrors(epoch);
   measures_.measure(*strategy_, std::move(plan), stop, wish, adjourn);
+  measure_end_ = Clock::now();
 }
 
 bool Training::conclude_epoch(std::uint32_t epoch) {
@@ -231,6 +232,8 @@ bool Training::conclude_epoch(std::uint32_t epoch) {
     record_.ranked_one_in = std::max(record_.ranked_one_in, test->ranked_one_in);
   }
   if (validation) record_.validation = validation->values;
+  // Without metrics, a worker waits for the others' sums only because they are still training.
+  const double waited = test || validation ? 0.0 : seconds_between(measure_end_, Clock::now());
 
   const double score = stops_early() ? validation->at(stop_metrics_.front().name) : 0.0;
   if (is_best(score)) keep_as_best(epoch, score, std::move(test), std::move(validation));
@@ -241,7 +244,8 @@ bool Training::conclude_epoch(std::uint32_t epoch) {
   stopped_early_ = should_stop_early();
   if (was_stopped_ || is_closed_) phase_ = Phase::kOver;
 
-  record_.eval_seconds = seconds_between(measure_begin_, Clock::now());
+  record_.seconds += waited;
+  record_.eval_seconds = seconds_between(measure_begin_, Clock::now()) - waited;
   if (options.momentum > 0.0 || (options.tolerance > 0.0 && !is_evaluated_epoch(options, epoch))) {
     // The algorithm itself needs the loss, so computing it counts as training time.
     record_.seconds += measures_.loss_seconds();

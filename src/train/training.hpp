@@ -225,6 +225,7 @@ class Training {
 
   std::chrono::steady_clock::time_point epoch_begin_ = std::chrono::steady_clock::now();
   std::chrono::steady_clock::time_point measure_begin_;
+  std::chrono::steady_clock::time_point measure_end_;
   EpochRecord record_;
   TrainingCourse course_;
   StateTaker* taker_ = nullptr;

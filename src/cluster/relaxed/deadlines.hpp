@@ -179,7 +179,7 @@ class Deadlines {
   std::uint32_t sweep_ = 0;
   std::vector<SweepRound> rounds_;
   std::vector<std::optional<double>> quorum_at_;  ///< By round, the time when half of the workers had finished it.
-  std::uint32_t begun_ = 0;  ///< The number of rounds whose steps have begun.
+  std::uint32_t begun_ = 0;                       ///< The number of rounds whose steps have begun.
   std::uint32_t sent_ = 0;                        ///< The number of rounds whose steps have ended.
   std::uint32_t completed_ = 0;
   bool is_overtaken_ = false;  ///< Whether some worker has ended the sweep without this one.

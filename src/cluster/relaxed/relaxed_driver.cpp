@@ -22,7 +22,8 @@ void RankDriver::compute_turn(RelaxedTurn& turn) {
   if (!turn.steps.empty() && !sit_out_pause()) return;
   const auto run_steps = [&] {
     for (const RunStep& e : turn.steps)
-      turn.pieces.push_back(trainer_.make_pieces(e.step, e.order.value(), run_.successors.value_or(std::vector<Rank>())));
+      turn.pieces.push_back(
+          trainer_.make_pieces(e.step, e.order.value(), run_.successors.value_or(std::vector<Rank>())));
   };
   // As at the level strong, an emulation does not stretch the measuring of an epoch.
   const bool is_tally = !turn.steps.empty() && trainer_.is_tally(turn.steps.front().step);
