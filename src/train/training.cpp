@@ -232,7 +232,7 @@ bool Training::conclude_epoch(std::uint32_t epoch) {
     record_.ranked_one_in = std::max(record_.ranked_one_in, test->ranked_one_in);
   }
   if (validation) record_.validation = validation->values;
-  // Without metrics, a worker waits for the others' sums only because they are still training.
+  // Without metrics, a worker waits for the others' sums mostly because they are still training.
   const double waited = test || validation ? 0.0 : seconds_between(measure_end_, Clock::now());
 
   const double score = stops_early() ? validation->at(stop_metrics_.front().name) : 0.0;

@@ -261,9 +261,11 @@ bool Deadlines::awaits_pieces(std::uint32_t round) {
 }
 
 /// Workers that saw different tallies can disagree on which iteration is the last, and would have to repeat it. The
-/// opening round tells each worker what the others think, before it has solved anything.
+/// opening round tells each worker what the others think, before it has solved anything. That is too late for a sweep
+/// with samples, because the worker may have drawn those of another epoch.
 void Deadlines::agree_on_closing() {
-  if (completed_ > 0 || side() != Side::kItems || is_overtaken_ || !epochs_.follow_closing()) return;
+  if (completed_ > 0 || side() != Side::kItems || is_overtaken_) return;
+  if (std::ranges::contains(rounds_, RoundKind::kSamples, &SweepRound::kind) || !epochs_.follow_closing()) return;
   for (Peer& peer : peers_) peer.is_absent = false;
   is_whole_ = true;
 }

@@ -25,7 +25,7 @@ class EpochCounter {
 
   /// Asks that the present epoch end at a barrier.
   void call_barrier() noexcept { called_ = std::max(called_, barriers_ + 1); }
-  /// Asks that the next iteration be the last.
+  /// Asks that the next iteration be the last, or the present one if it can still `follow_closing`.
   void close() noexcept;
   void hear(const PeerStatus& status) noexcept;
   void begin_iteration() noexcept;

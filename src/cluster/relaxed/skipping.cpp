@@ -59,13 +59,15 @@ bool Deadlines::can_afford_sums(const SweepRound& round) {
 }
 
 /// Each turn of the compute lane costs about as much as solving a few thousand interactions, so short steps of rows
-/// share one. A worker that is behind half of the others begins its steps one by one, because it may have to skip some.
+/// share one.
 bool Deadlines::can_join() const {
   constexpr double kMostOfSweep = 0.28;
   if (is_waited_for(begun_ - 1) || options_.sentinel_seconds > 0.0) return false;
   const SweepRound& next = rounds_[begun_];
   const bool is_forced = must_do(slot_of(next));
-  if (is_overtaken_ || (is_late(begun_) && !is_forced) || work_under_way_ == 0.0) return true;
+  const bool will_skip = is_overtaken_ || (is_late(begun_) && !is_forced);
+  if (will_skip || work_under_way_ == 0.0) return true;  // Skipped steps delay no decision.
+  // A worker that is behind half of the others decides step by step, unless it may skip nothing anyway.
   const bool has_deadline = !is_forced || !is_full_iteration();
   if (has_deadline && quorum_at_[begun_]) return false;
   const double share = has_deadline ? std::min(kMostOfSweep, speed_) : kMostOfSweep;

@@ -361,8 +361,7 @@ std::optional<Reading> Replica::try_read(const Query& query) {
   std::shared_ptr<const Copy> copy = complete_copy();
   if (!copy)
     throw Refusal(503, "starting",
-                  "the job's item factors have not been fetched yet; a job at the level strong provides them at the "
-                  "end of an epoch");
+                  "some workers of the job have not offered their factors yet; they do so at the end of an epoch");
   const RequiredRows needs(query, *copy->layout);
   UserRows users = cached_users(*copy, needs, query.level);
   if (!users.wanted.empty()) return std::nullopt;

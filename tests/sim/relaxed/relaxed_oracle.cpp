@@ -30,12 +30,10 @@ void RelaxedOracle::step_begins(const WorkerSweep& sweep, const RunStep& step) {
 
 void RelaxedOracle::check_last_iteration(const WorkerSweep& sweep, const RunStep& step) {
   if (step.order.value().is_last == sweep.is_last) return;
-  const auto is_opening = [](const SweepRound& round) {
-    return round.kind == RoundKind::kTotals || round.kind == RoundKind::kSamples;
-  };
-  promise(!sweep.is_last && sweep.side == Side::kItems &&
-              std::ranges::all_of(std::span(sweep.rounds).first(step.step.round), is_opening),
+  promise(!sweep.is_last && sweep.side == Side::kItems && step.step.round <= 1,
           "an iteration becomes the last after some of it was trained");
+  promise(!std::ranges::contains(sweep.rounds, RoundKind::kSamples, &SweepRound::kind),
+          "an iteration becomes the last after its samples were drawn");
 }
 
 void RelaxedOracle::deadline_missed(const WorkerSweep& sweep, bool skips_rows) {
