@@ -86,11 +86,14 @@ void Node::apply_deadlines() {
   }
   if (next_step_ && next_step_->round < deadlines.begun_steps()) next_step_.reset();  // It has joined an earlier one.
   if (!next_step_) return;
-  for (StepId step = *next_step_; std::optional<StepOrder> order = deadlines.begin_step(step.round); ++step.round) {
+  StepId step = *next_step_;
+  do {
+    std::optional<StepOrder> order = deadlines.begin_step(step.round);
+    if (!order) return;
     next_step_.reset();
     out_.push(RunStep{step, std::move(order)});
-    if (!deadlines.can_join()) break;
-  }
+    ++step.round;
+  } while (deadlines.can_join());
 }
 
 bool Node::is_between_barriers() const noexcept {

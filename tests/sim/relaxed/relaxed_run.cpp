@@ -211,7 +211,7 @@ void RelaxedRun::begin_sweep(Rank r, const BeginSweep& effect) {
 void RelaxedRun::run_step(Rank r, const RunStep& effect) {
   WorkerSweep& sweep = workers_[r].sweep;
   const StepOrder& order = effect.order.value();
-  oracle_.check_last_iteration(sweep, effect);
+  RelaxedOracle::check_last_iteration(sweep, effect);
   sweep.is_last = order.is_last;
   const SweepRound& round = sweep.rounds[effect.step.round];
   note(r, "{} round {} (kind {}, block {}), {} absent{}", order.skips ? "skips" : "does", effect.step.round,
