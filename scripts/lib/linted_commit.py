@@ -4,7 +4,7 @@ from pathlib import Path
 from clang_tidy import Tidy
 from lint_selection import git
 
-LINTED_COMMIT = "d57ef5a0"
+LINTED_COMMIT = "fe06f983"
 # These decide which lines are checked, and with which program, checks and compiler flags.
 SETTINGS = ("CMakeLists.txt", "CMakePresets.json", "cmake/", "scripts/lib/clang_tidy.py", "scripts/lib/join_sources.py",
             "scripts/lib/compile_commands.py", "scripts/lib/lint_selection.py")
