@@ -34,8 +34,8 @@ struct DeadlineOptions {
   bool stops_by_loss = false;
   /// Up to so many bytes of narrow rows are installed only when the sweep that reads them opens, or before a barrier.
   std::uint64_t postponed_bytes = 0;
-  /// Steps of rows begin together while their predicted work is at most this. See `Deadlines::can_join`.
-  double joined_work = 0.0;
+  /// Steps of rows begin together while their predicted work is at most this. See `Deadlines::can_batch_next`.
+  double batch_work = 0.0;
 };
 
 /// What a worker has measured.
@@ -69,7 +69,7 @@ class Deadlines {
   /// Returns how the step of a round is to be done, or nullopt if it must wait for the sentinel.
   [[nodiscard]] std::optional<StepOrder> begin_step(std::uint32_t index);
   /// Returns whether the next step may begin now, together with the one that was begun last.
-  [[nodiscard]] bool can_join() const;
+  [[nodiscard]] bool can_batch_next() const;
   [[nodiscard]] std::uint32_t begun_steps() const noexcept { return begun_; }
   /// Queues the pieces of the oldest step that has not ended. `pieces` is by worker, or empty if the step made none.
   void end_step(std::vector<Piece> pieces);
@@ -189,8 +189,8 @@ class Deadlines {
   bool votes_ = false;
   double solving_since_ = 0.0;
   double rows_done_ = 0.0;
-  double work_of_rows_ = 0.0;    ///< That of all rounds of rows.
-  double work_under_way_ = 0.0;  ///< That of the steps that were begun together.
+  double work_of_rows_ = 0.0;    ///< The predicted work of all rounds of rows.
+  double work_under_way_ = 0.0;  ///< The predicted work of the steps that began together.
   std::optional<double> waiting_since_;
 };
 

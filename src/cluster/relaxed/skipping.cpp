@@ -60,8 +60,8 @@ bool Deadlines::can_afford_sums(const SweepRound& round) {
 
 /// Each turn of the compute lane costs about as much as solving a few thousand interactions, so short steps of rows
 /// share one.
-bool Deadlines::can_join() const {
-  constexpr double kMostOfSweep = 0.28;
+bool Deadlines::can_batch_next() const {
+  constexpr double kMostOfSweep = 0.28;  // A quarter, with room for rounds of unequal work.
   if (is_waited_for(begun_ - 1) || options_.sentinel_seconds > 0.0) return false;
   const SweepRound& next = rounds_[begun_];
   const bool is_forced = must_do(slot_of(next));
@@ -71,7 +71,7 @@ bool Deadlines::can_join() const {
   const bool has_deadline = !is_forced || !is_full_iteration();
   if (has_deadline && quorum_at_[begun_]) return false;
   const double share = has_deadline ? std::min(kMostOfSweep, speed_) : kMostOfSweep;
-  return work_under_way_ + next.work <= std::min(options_.joined_work, share * work_of_rows_);
+  return work_under_way_ + next.work <= std::min(options_.batch_work, share * work_of_rows_);
 }
 
 std::optional<StepOrder> Deadlines::begin_step(std::uint32_t index) {

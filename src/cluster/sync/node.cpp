@@ -84,7 +84,7 @@ void Node::apply_deadlines() {
     sweep_.rows_exchanged({epoch_, side_, complete->first}, scheduled_);
     pass_on(std::move(complete->second));
   }
-  if (next_step_ && next_step_->round < deadlines.begun_steps()) next_step_.reset();  // It has joined an earlier one.
+  if (next_step_ && next_step_->round < deadlines.begun_steps()) next_step_.reset();  // It began with an earlier one.
   if (!next_step_) return;
   StepId step = *next_step_;
   do {
@@ -93,7 +93,7 @@ void Node::apply_deadlines() {
     next_step_.reset();
     out_.push(RunStep{step, std::move(order)});
     ++step.round;
-  } while (deadlines.can_join());
+  } while (deadlines.can_batch_next());
 }
 
 bool Node::is_between_barriers() const noexcept {

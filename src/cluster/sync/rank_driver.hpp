@@ -164,7 +164,7 @@ class RankDriver {
   Doorbell bell_{events_};
   Node node_;
   std::optional<PeerMail> mail_;  ///< At a relaxed level.
-  RelaxedTurn turn_;              ///< It is being collected from the node's effects.
+  RelaxedTurn turn_;              ///< Collects the node's effects for the next turn.
   bool has_broken_link_ = false;
   std::uint32_t iteration_ = 0;  ///< Of the present sweep. Only the compute lane uses it.
   std::atomic<bool> wants_rebalancing_ = false;

@@ -62,13 +62,13 @@ DeadlineOptions deadline_options(DeadlineOptions deadlines, const TrainOptions& 
                                  const ShardedOptions& sharding) {
   // More rows than this arrive in many small rounds, so few of them are left to install at the end of a sweep.
   constexpr std::uint64_t kPostponedBytes = std::uint64_t{4} << 20U;
-  constexpr double kJoinedWork = 4e8;  // One core takes about 10 ms for it.
+  constexpr double kBatchWork = 4e8;  // One core takes about 10 ms for it.
   deadlines.full_epochs = full_epochs(options, sharding);
   deadlines.stops_by_loss = options.tolerance > 0.0;
   // The loss and the mirrors that are kept for a recovery must not need the users of the last sweep.
   deadlines.postponed_bytes = sharding.is_partitioned && sharding.home == Side::kUsers ? kPostponedBytes : 0;
   // 8-bit changes are meant for thin links, which must begin to send early.
-  deadlines.joined_work = sharding.is_on_gpus || sharding.sends_changes ? 0.0 : kJoinedWork;
+  deadlines.batch_work = sharding.is_on_gpus || sharding.sends_changes ? 0.0 : kBatchWork;
   return deadlines;
 }
 

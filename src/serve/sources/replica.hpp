@@ -81,7 +81,7 @@ class Replica {
     std::string snapshots;  ///< The job's checkpoint directory. This and `data` are copied from `JobDescription`.
     std::string data;
   };
-  /// Returns the job's catalog and checkpoint details, or nullopt until all item factors have been fetched.
+  /// Returns the job's catalog and checkpoint details, or nullopt until the first copy is complete.
   [[nodiscard]] std::optional<JobInfo> job_info() const;
   [[nodiscard]] SourceStatus status() const;
 
@@ -117,7 +117,7 @@ class Replica {
   std::optional<Deadline> retry_rules_at_;
   mutable std::mutex mutex_;
   std::string rules_error_;
-  std::shared_ptr<const Copy> ready_;  ///< The latest copy that has all items, and has known the owners of all blocks.
+  std::shared_ptr<const Copy> ready_;  ///< The latest complete copy: it has all items, and every owner has answered.
 };
 
 }  // namespace concerto::serve

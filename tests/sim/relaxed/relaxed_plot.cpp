@@ -61,7 +61,7 @@ class RelaxedPlotDrawer {
     deadlines.waits_for_all = one_in(16);
     deadlines.stops_by_loss = one_in(2);
     deadlines.postponed_bytes = one_in(3) ? 0 : std::uint64_t{1024} << below(12);
-    deadlines.joined_work = below(4);
+    deadlines.batch_work = below(4);
     plot_.evaluates_every = one_in(4) ? 1 + below(5) : 0;
   }
 

@@ -54,8 +54,8 @@ class OneSweep {
 };
 
 TEST(Deadlines, ShortStepsBeginTogetherUpToAQuarterOfTheSweep) {
-  for (const auto& [joined_work, steps] : {std::pair(0.0, "r"), std::pair(2.0, "rr"), std::pair(100.0, "rrrr")}) {
-    OneSweep sweep({.joined_work = joined_work});
+  for (const auto& [batch_work, steps] : {std::pair(0.0, "r"), std::pair(2.0, "rr"), std::pair(100.0, "rrrr")}) {
+    OneSweep sweep({.batch_work = batch_work});
     sweep.peer_finishes(0);
     EXPECT_EQ(sweep.next_steps(), steps);
     EXPECT_EQ(sweep.next_steps(), steps);
@@ -63,7 +63,7 @@ TEST(Deadlines, ShortStepsBeginTogetherUpToAQuarterOfTheSweep) {
 }
 
 TEST(Deadlines, AWorkerThatFallsBehindBeginsSingleStepsAndSkipsTheRestAtOnce) {
-  OneSweep sweep({.joined_work = 100.0});
+  OneSweep sweep({.batch_work = 100.0});
   sweep.peer_finishes(0);
   EXPECT_EQ(sweep.next_steps(), "rrrr");
   sweep.set_time(0.1);
